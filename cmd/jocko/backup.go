@@ -18,6 +18,7 @@ import (
 func newBackup() *cobra.Command {
 	commands := []*cobra.Command{
 		newBackupStatus(), newBackupCheckpoint(), newBackupList(), newBackupVerify(), newBackupRestore(), newBackupExport(), newBackupReset(),
+		newBackupAcceptLoss(),
 	}
 	for _, cmd := range commands {
 		cmd.Args = cobra.MatchAll(checkURLSyntax, cmd.Args)

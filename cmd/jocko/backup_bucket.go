@@ -146,7 +146,8 @@ type bucketBackup struct {
 	OldestMs   int64         `json:"oldest_ms"` // the time of the backup's oldest checkpoint
 	Topics     []bucketTopic `json:"topics"`
 	Excluded   []string      `json:"excluded,omitempty"`
-	NeededBy   []string      `json:"needed_by,omitempty"` // the later backups whose tiered topics may have records only in this one
+	NeededBy   []string      `json:"needed_by,omitempty"`   // the later backups whose tiered topics may have records only in this one
+	ReleasedBy []string      `json:"released_by,omitempty"` // the later backups that needed this one, and no longer do
 }
 
 type bucketTopic struct {
@@ -210,6 +211,10 @@ func printBucketBackup(w io.Writer, b bucketBackup) error {
 	for _, id := range b.NeededBy {
 		fmt.Fprintf(w, "Needed by backup %s for older records of tiered topics: do not delete it.\n", oneLine(id))
 	}
+	if len(b.NeededBy) == 0 && len(b.ReleasedBy) > 0 {
+		fmt.Fprintln(w, "No later backup needs this one any longer. It does not expire: unless you want to restore from it, "+
+			"delete the directories with its ID below checkpoints/ and records/.")
+	}
 	var rows [][]string
 	var late []string
 	var size int64
@@ -252,8 +257,8 @@ func newBackupList() *cobra.Command {
 				if checkpoints {
 					return listCheckpoints(cmd, format, backups)
 				}
-				neededBy, err := findNeeded(cmd, all)
-				return errors.Join(listBucketTopics(cmd, format, backups, reader.selected, neededBy), err)
+				later, err := findSuccessors(cmd, all)
+				return errors.Join(listBucketTopics(cmd, format, backups, reader.selected, later), err)
 			})
 		},
 	}
@@ -276,12 +281,16 @@ func listCheckpoints(cmd *cobra.Command, format outputFormat, backups []*archive
 	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME"}, rows)
 }
 
-// findNeeded returns, for each backup, those whose newest checkpoint has it as a predecessor. After an error, it may lack some.
-func findNeeded(cmd *cobra.Command, backups []*archive.Backup) (neededBy map[string][]string, failed error) {
+// successors has for each backup the IDs of the later backups that have it as a predecessor, and of those that formerly had.
+type successors struct{ neededBy, releasedBy map[string][]string }
+
+// findSuccessors reads the newest checkpoint of each backup. After an error, the result may lack some backups that need others, and
+// has none that have released others.
+func findSuccessors(cmd *cobra.Command, backups []*archive.Backup) (s successors, failed error) {
 	if len(backups) < 2 {
-		return nil, nil
+		return s, nil
 	}
-	neededBy = make(map[string][]string)
+	s = successors{make(map[string][]string), make(map[string][]string)}
 	for _, b := range backups {
 		c, err := new(checkpointFlags).read(cmd, b)
 		if err != nil {
@@ -289,13 +298,19 @@ func findNeeded(cmd *cobra.Command, backups []*archive.Backup) (neededBy map[str
 			continue
 		}
 		for _, id := range c.Predecessors {
-			neededBy[id] = append(neededBy[id], b.ID)
+			s.neededBy[id] = append(s.neededBy[id], b.ID)
+		}
+		for _, id := range c.FormerPredecessors {
+			s.releasedBy[id] = append(s.releasedBy[id], b.ID)
 		}
 	}
-	return neededBy, failed
+	if failed != nil {
+		s.releasedBy = nil
+	}
+	return s, failed
 }
 
-func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archive.Backup, selected checkpointFlags, neededBy map[string][]string,
+func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archive.Backup, selected checkpointFlags, later successors,
 ) (failed error) {
 	results := []bucketBackup{}
 	for _, b := range backups {
@@ -304,7 +319,7 @@ func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archiv
 			var versions []archive.TopicVersion
 			versions, err = backup.ListVersions(cmd.Context(), b, c, nil)
 			result := describeCheckpoint(b, c, versions)
-			result.NeededBy = neededBy[b.ID]
+			result.NeededBy, result.ReleasedBy = later.neededBy[b.ID], later.releasedBy[b.ID]
 			results = append(results, result)
 		}
 		failed = errors.Join(failed, err)

@@ -167,7 +167,8 @@ func newBackupReset() *cobra.Command {
 		Long: `Begin a backup with a new ID, and upload everything again. This is needed after the bucket was
 emptied or replaced, and after the cluster was copied, recovered or restored from an offline backup.
 The previous backup can still be restored. It no longer expires, and stays until you delete it.
-Tiered topics are not uploaded again: their older records stay in the previous backup, so keep it.`,
+Tiered topics are not uploaded again: their older records stay in the previous backup, so keep it
+while jocko backup list shows it as needed.`,
 		Example:           `  jocko backup reset`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -198,6 +199,75 @@ Tiered topics are not uploaded again: their older records stay in the previous b
 				text += "\n" + pending.Error()
 			}
 			return backupChange{BackupID: r.BackupId, Result: "reset", Late: r.Blockers}.print(cmd, format, text)
+		},
+	}
+	confirmation.addFlags(cmd)
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+// acceptedLoss is the JSON output of backup accept-loss.
+type acceptedLoss struct {
+	Result string   `json:"result"` // planned or accepted
+	Lost   []string `json:"lost"`
+	// Recoverable has the missing ranges that are not given up, because a leader is uploading them again.
+	Recoverable []string `json:"recoverable,omitempty"`
+}
+
+func printAcceptedLoss(w io.Writer, l acceptedLoss) error {
+	switch {
+	case len(l.Lost) == 0 && len(l.Recoverable) == 0:
+		fmt.Fprintln(w, "The bucket lacks no object of these topics. If an object is corrupt, move it out of the bucket first.")
+	case len(l.Lost) == 0:
+	case l.Result == client.ResultPlanned:
+		fmt.Fprintln(w, "The bucket lacks these evicted records, which consumers would skip:")
+	default:
+		fmt.Fprintln(w, "Consumers now skip these records:")
+	}
+	for _, line := range l.Lost {
+		fmt.Fprintln(w, "  "+oneLine(line))
+	}
+	return nil
+}
+
+func newBackupAcceptLoss() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var confirmation consent
+	cmd := &cobra.Command{
+		Use:   "accept-loss TOPIC...",
+		Short: "Give up the evicted records that the bucket has lost",
+		Long: `Let the consumers of tiered topics move past the offsets whose objects are missing from the bucket.
+The records before and after them stay. A transaction that was open where such a range begins is
+aborted there. The command lists the ranges first, and gives up nothing that the leader still has.
+Start any stopped broker beforehand, because it may have the records too.`,
+		Example: `  jocko backup accept-loss orders --dry-run
+  jocko backup accept-loss orders`,
+		Args:              requireArgs("TOPIC"),
+		ValidArgsFunction: completeTopics(&conn, 0),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			accept := func(dryRun bool) (acceptedLoss, error) {
+				r, err := changeBackup(cmd, &conn, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupAcceptLoss, Topics: topics}, dryRun)
+				if err != nil {
+					return acceptedLoss{}, err
+				}
+				return acceptedLoss{Result: resultOf(dryRun, "accepted"), Lost: append([]string{}, r.Notes...), Recoverable: r.Blockers}, nil
+			}
+			loss, err := accept(true)
+			if err == nil && !confirmation.dryRun && len(loss.Lost) > 0 {
+				describeLoss := func(w io.Writer) (string, error) {
+					return fmt.Sprintf("Give up %s?", count(len(loss.Lost), "range")), printAcceptedLoss(w, loss)
+				}
+				if err = confirmation.confirm(cmd, describeLoss); err == nil {
+					loss, err = accept(false)
+				}
+			}
+			if err != nil {
+				return err
+			}
+			return cmp.Or(printResult(cmd.OutOrStdout(), format, loss, printAcceptedLoss),
+				listFailure("some ranges were not given up; repeat the command when the upload has ended", loss.Recoverable))
 		},
 	}
 	confirmation.addFlags(cmd)

@@ -223,7 +223,7 @@ var hints = map[*kerr.Error]string{
 	kerr.UnsupportedVersion: "The cluster is too old, or too new, for this request.",
 	kerr.OffsetOutOfRange: "List each partition's offsets with `jocko partition offsets TOPIC`; --partition reads a " +
 		"single partition.",
-	kerr.KafkaStorageError: "The broker's disk is full or has failed: see `jocko doctor`. With the broker config " +
+	kerr.KafkaStorageError: "The broker's disk is full or has failed, or tiered storage is unreadable: see `jocko doctor`. With the broker config " +
 		"log.retention.disk.usage.percent=85, new records displace the oldest ones on a full disk.",
 	kerr.GroupIDNotFound:                    "List groups with `jocko group list`.",
 	kerr.NonEmptyGroup:                      "Stop the group's members first: `jocko group describe GROUP` lists them.",

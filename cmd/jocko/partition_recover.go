@@ -139,6 +139,9 @@ func isEmpty(p *client.PartitionRecovery) bool {
 }
 
 func describeElection(p *client.PartitionRecovery) string {
+	if isEmpty(p) && p.TieredEnd > 0 {
+		return fmt.Sprintf("No replica has records. It would keep those in tiered storage, lose any later ones, and continue at offset %d.", p.TieredEnd)
+	}
 	if isEmpty(p) {
 		return "No replica has records, so it would lose all of them and start again at offset 0."
 	}
@@ -149,6 +152,9 @@ func describeElection(p *client.PartitionRecovery) string {
 	text := "The most recent log would lead; the end offset is " + strings.Join(ends, ", ") + "."
 	if len(p.Unavailable) > 0 {
 		text += " Any later records, which only " + health.NameBrokers(p.Unavailable) + " had, would be lost."
+	}
+	if p.TieredEnd > 0 {
+		text += fmt.Sprintf(" The records below offset %d are in tiered storage, and would be kept.", p.TieredEnd)
 	}
 	return text
 }
@@ -162,6 +168,8 @@ func printRecovered(out io.Writer, r *client.Recovery) error {
 		case p.Error != "":
 			fmt.Fprintf(out, "%s was not recovered: %s\n", p.Name(), p.Error)
 		case !p.Recovered:
+		case isEmpty(p) && p.TieredEnd > 0:
+			fmt.Fprintf(out, "Recovered %s with the records in tiered storage.\n", p.Name())
 		case isEmpty(p):
 			fmt.Fprintf(out, "Recovered %s without records.\n", p.Name())
 		case len(p.Unavailable) > 0:

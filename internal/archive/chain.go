@@ -9,6 +9,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,8 +22,6 @@ import (
 // A Chain describes a linked list of objects that holds one history of a partition, as the list was at one time. Comments call such
 // a value a position in the chain: uploads raise End, and deletions raise Start, while Number stays the same. The zero value means
 // that no chain has begun.
-//
-// Chain converts to and from the Chain structs of package protocol, so all of them must have the same fields in the same order.
 type Chain struct {
 	// Number identifies the chain within its partition. It is higher than the number of the chain that this one replaces, and at
 	// least the index of the metadata log at which this chain began. SelectGarbage relies on both properties.
@@ -36,18 +35,41 @@ type Chain struct {
 	LastEpoch int32 `json:"last_epoch"`
 	// LastObject is the ID of the object that ends at End, or 0 if there is none. A reader follows Object.Previous from there.
 	LastObject int64 `json:"last_object,string"`
-	// Bytes is the size of the offsets from Start up to End. After a Trim, it is an estimate.
+	// Bytes is the size of the offsets from Start up to End. See IsEstimated.
 	Bytes int64 `json:"bytes"`
 
 	// Only tiered storage needs the remaining fields, so checkpoints omit them.
 
-	// StableEnd is the offset below which the chain has the outcome of every transaction. It is the first offset of the oldest
-	// transaction that was open when the last object was uploaded, or End if none was open. Replicas evict only below StableEnd,
-	// so that the bucket alone can serve a read_committed consumer.
+	// Open has the transactions whose records the chain has, but not their markers, in the order of their first offsets. A leader
+	// that has lost its log learns from this list which transactions it must abort.
+	Open List[Transaction] `json:"-"`
+	// StableEnd is the offset below which the chain has the marker of every transaction. It is the first offset in Open, or else End.
+	// Replicas evict only below StableEnd, so that the bucket alone can serve a read_committed consumer.
 	StableEnd int64 `json:"-"`
 	// MaxTimestamp is the largest timestamp that the chain has ever had, in Unix ms, or -1 if it had no record. A lookup of a
 	// later time needs no request to the bucket.
 	MaxTimestamp int64 `json:"-"`
+	// FirstTimestamp is Block.MaxTimestamp of the block at Start, which says when retention.ms next has something to delete. It has
+	// no meaning in an empty chain.
+	FirstTimestamp int64 `json:"-"`
+	// IsEstimated means that Start has moved since Bytes and FirstTimestamp were exact. MeasureTier corrects them.
+	IsEstimated bool `json:"-"`
+}
+
+// ChainOf returns the Chain that a metadata record stores. The Chain structs of package protocol all convert to each other.
+func ChainOf(c protocol.ArchiveRecordChain) Chain {
+	return Chain{
+		Number: c.Number, Start: c.Start, End: c.End, LastEpoch: c.LastEpoch, LastObject: c.LastObject, Bytes: c.Bytes,
+		Open: List[Transaction](c.Open), StableEnd: c.StableEnd, MaxTimestamp: c.MaxTimestamp, FirstTimestamp: c.FirstTimestamp, IsEstimated: c.IsEstimated,
+	}
+}
+
+// Record is the inverse of ChainOf.
+func (c Chain) Record() protocol.ArchiveRecordChain {
+	return protocol.ArchiveRecordChain{
+		Number: c.Number, Start: c.Start, End: c.End, LastEpoch: c.LastEpoch, LastObject: c.LastObject, Bytes: c.Bytes,
+		Open: []byte(c.Open), StableEnd: c.StableEnd, MaxTimestamp: c.MaxTimestamp, FirstTimestamp: c.FirstTimestamp, IsEstimated: c.IsEstimated,
+	}
 }
 
 // NewChain returns an empty chain at an offset.
@@ -58,7 +80,7 @@ func NewChain(number, offset int64) Chain {
 // IsEmpty reports whether the chain has no offsets, because nothing was uploaded or everything was deleted.
 func (c Chain) IsEmpty() bool { return c.Start == c.End }
 
-// A Link is what a Chain needs to know about an uploaded object. It converts to and from protocol.CommitTiersRequestLink.
+// A Link is what a Chain needs to know about an uploaded object.
 type Link struct {
 	ChainNumber int64
 	// Object is the ID of the object, and Previous is the ID of the object before it.
@@ -67,34 +89,44 @@ type Link struct {
 	First, End int64
 	// Bytes is the size of the object.
 	Bytes int64
-	// LastEpoch, StableEnd and MaxTimestamp become the chain's fields of the same names.
-	LastEpoch               int32
-	StableEnd, MaxTimestamp int64
+	// LastEpoch, Open and MaxTimestamp become the chain's fields of the same names. So does FirstTimestamp, if the chain is empty.
+	LastEpoch                    int32
+	Open                         List[Transaction]
+	MaxTimestamp, FirstTimestamp int64
 }
 
 // NewLink describes an object that has the given index.
 func NewLink(o Object, index *Index) Link {
-	stableEnd := o.End
-	for _, t := range index.Open {
-		stableEnd = min(stableEnd, t.First)
-	}
-	return Link{
+	l := Link{
 		ChainNumber: o.Chain.Number, Object: o.ID, Previous: o.Previous, First: o.First, End: o.End, Bytes: o.Size,
-		LastEpoch: index.LastEpoch, StableEnd: stableEnd, MaxTimestamp: index.ChainMaxTimestamp,
+		LastEpoch: index.LastEpoch, Open: NewList(index.Open...), MaxTimestamp: index.ChainMaxTimestamp,
 	}
+	if len(index.Blocks) > 0 {
+		l.FirstTimestamp = index.Blocks[0].MaxTimestamp
+	}
+	return l
 }
 
-// Follows reports whether the object begins at the end of c, and names the last object of c as its previous one.
-func (l Link) Follows(c Chain) bool { return l.First == c.End && l.Previous == c.LastObject }
+// Follows reports whether the object belongs to c, begins at its end, and names its last object as the previous one.
+func (l Link) Follows(c Chain) bool {
+	return l.ChainNumber == c.Number && l.First == c.End && l.Previous == c.LastObject
+}
 
 // Extend returns c with one more object, for which Link.Follows must hold.
 func (c Chain) Extend(l Link) Chain {
+	if c.IsEmpty() {
+		c.FirstTimestamp = l.FirstTimestamp
+	}
 	c.End = l.End
 	c.LastEpoch = l.LastEpoch
 	c.LastObject = l.Object
 	c.Bytes += l.Bytes
-	c.StableEnd = l.StableEnd
 	c.MaxTimestamp = l.MaxTimestamp
+	c.Open = l.Open
+	c.StableEnd = l.End
+	if open := l.Open.Items(); len(open) > 0 {
+		c.StableEnd = open[0].First
+	}
 	return c
 }
 
@@ -109,6 +141,11 @@ func (c Chain) Trim(start int64) Chain {
 	}
 	c.Bytes = int64(float64(c.Bytes) * float64(c.End-start) / float64(c.End-c.Start))
 	c.Start = start
+	c.IsEstimated = !c.IsEmpty()
+	if c.IsEmpty() { // No record is left whose outcome would matter.
+		c.Open = ""
+		c.StableEnd = c.End
+	}
 	return c
 }
 
@@ -138,7 +175,8 @@ func (id ChainID) dir() string {
 type Object struct {
 	Chain      ChainID
 	First, End int64
-	// ID is random and positive. A repeated upload or another leader chooses another ID, so no write ever replaces an object.
+	// ID is random and positive. A repeated upload or another leader chooses another ID, so no write ever replaces an object. Only the
+	// replacement of a missing object reuses an ID; see Hole.
 	ID int64
 	// Previous is the ID of the object that ends at First, or 0 for the first object of a chain.
 	Previous int64
@@ -182,11 +220,16 @@ type CorruptError struct {
 	Reason string
 }
 
+const reasonMissing = "is missing"
+
+// IsMissing reports whether the bucket lacks the object, as opposed to having a corrupt one.
+func (e *CorruptError) IsMissing() bool { return e.Reason == reasonMissing }
+
 func (e *CorruptError) Error() string { return fmt.Sprintf("object %s %s", e.Key, e.Reason) }
 
 // NewMissingError returns the *CorruptError for an object that is not listed, given its end and its ID.
 func NewMissingError(id ChainID, end, object int64) error {
-	return &CorruptError{Key: fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), end, object), End: end, Reason: "is missing"}
+	return &CorruptError{Key: fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), end, object), End: end, Reason: reasonMissing}
 }
 
 // ListObjects returns the objects that hold the offsets of c, in offset order. predecessors are the IDs of the earlier
@@ -229,12 +272,7 @@ func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain
 // Object.Previous, which leaves out the objects of failed uploads and deposed leaders. If an object is missing, Resolve returns the
 // objects after it, and a *CorruptError. It has no other error.
 func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error) {
-	byID := make(map[int64]Object, len(listed))
-	for _, o := range listed {
-		if !o.IsUnfinished {
-			byID[o.ID] = o
-		}
-	}
+	byID, _ := indexByID(listed)
 	wantedID, wantedEnd := c.LastObject, c.End
 	for wantedEnd > c.Start {
 		o, isListed := byID[wantedID]
@@ -247,4 +285,31 @@ func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error
 	}
 	slices.Reverse(objects)
 	return objects, err
+}
+
+// indexByID returns the finished objects of a listing by their IDs, and whether any ID occurs more than once. That happens if a missing
+// object was replaced, and has then been put back or replaced a second time. The object from which the chain reaches back furthest
+// is then chosen and, among those, the one that leads to the most bytes. Records that have returned thus take precedence over a gap.
+func indexByID(listed []Object) (byID map[int64]Object, hasDuplicates bool) {
+	// A branch is an object together with all earlier objects that can be reached from it.
+	type branch struct{ first, bytes int64 }
+	branches := make(map[int64]branch, len(listed))
+	byID = make(map[int64]Object, len(listed))
+	for _, o := range slices.SortedStableFunc(slices.Values(listed), func(a, b Object) int { return cmp.Compare(a.End, b.End) }) {
+		if o.IsUnfinished {
+			continue
+		}
+		b := branch{o.First, o.Size}
+		if earlier, isListed := branches[o.Previous]; isListed {
+			b = branch{earlier.first, earlier.bytes + o.Size}
+		}
+		rival, isDuplicate := branches[o.ID]
+		hasDuplicates = hasDuplicates || isDuplicate
+		isBetter := b.first < rival.first || b.first == rival.first && b.bytes > rival.bytes
+		if !isDuplicate || isBetter {
+			branches[o.ID] = b
+			byID[o.ID] = o
+		}
+	}
+	return byID, hasDuplicates
 }

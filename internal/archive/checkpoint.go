@@ -17,13 +17,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The values of Checkpoint.Version. A version covers the checkpoint and the objects that the checkpoint refers to.
-const (
-	// unreleasedFormatVersion was written only by development builds. It is recognized so that it is not reported as corruption.
-	unreleasedFormatVersion = 1
-	// formatVersion is the only format that this package reads and writes.
-	formatVersion = 2
-)
+// formatVersion is the only Checkpoint.Version that this package reads and writes. A version covers the checkpoint and the objects that
+// the checkpoint refers to. Only development builds wrote lower versions.
+const formatVersion = 3
 
 // MarkerCheckpoint is the number of the empty checkpoint with which a backup begins. It cannot be restored. The leaders search for
 // it to confirm that they use the same bucket as the controller, before the first real checkpoint exists.
@@ -91,6 +87,8 @@ type Checkpoint struct {
 	// Predecessors are the IDs that the cluster's backup had before `jocko backup reset`, newest first. A reset does not copy the
 	// objects of tiered partitions, so a reader searches the predecessors for the objects that this backup lacks.
 	Predecessors []string `json:"predecessors,omitempty"`
+	// FormerPredecessors are the predecessors that no retained checkpoint needs any longer, so an operator may delete them.
+	FormerPredecessors []string `json:"former_predecessors,omitempty"`
 
 	// Topics are the topics that this checkpoint can restore, in name order.
 	Topics []*Topic `json:"topics"`
@@ -229,7 +227,7 @@ func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkp
 	switch {
 	case c.Version > formatVersion:
 		return nil, fmt.Errorf("%s has format %d, which needs a later version of Jocko", name.Key(), c.Version)
-	case c.Version == unreleasedFormatVersion:
+	case c.Version > 0 && c.Version < formatVersion:
 		return nil, fmt.Errorf("%s has format %d, which only the development build that wrote it can read", name.Key(), c.Version)
 	case err != nil:
 		return nil, &CorruptError{Key: name.Key(), Reason: "is corrupt: " + err.Error()}

@@ -20,7 +20,7 @@ import (
 // storedCheckpoint has every field of the format. Buckets contain this text, so a change to the code must not require editing it,
 // except to add a field.
 const storedCheckpoint = `{
-	"version": 2, "cluster_id": "cluster", "metadata_index": 90, "predecessors": ["00000000000000a1"],
+	"version": 3, "cluster_id": "cluster", "metadata_index": 90, "predecessors": ["00000000000000a1"], "former_predecessors": ["00000000000000a0"],
 	"topics": [{
 		"name": "orders", "id": "AQAAAAAAAAAAAAAAAAAAAA", "replication_factor": 3, "configs": {"retention.ms": "-1"},
 		"partitions": [{
@@ -91,7 +91,7 @@ func TestCheckpointFormatIsStable(t *testing.T) {
 func TestOtherFormatIsNotReportedAsCorruption(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"version": 1}`:              "development build",
-		`{"version": 3, "topics": 1}`: "later version",
+		`{"version": 4, "topics": 1}`: "later version",
 	} {
 		_, err := readStored(t, text)
 		if err == nil || errors.As(err, new(*CorruptError)) || !strings.Contains(err.Error(), want) {

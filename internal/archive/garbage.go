@@ -38,7 +38,9 @@ func selectGarbageInChain(id ChainID, listed []Object, oldest Chain) (garbage []
 
 	// Resolve cannot reach the objects before a missing one. They must stay, because an operator may put the missing object back.
 	// The same applies to a chain that still begins in a predecessor, because the listing covers only one backup.
-	canRecognizeOrphans := missingErr == nil
+	// And if two objects share an ID after a repair, a later checkpoint may resolve to either of them.
+	_, hasDuplicates := indexByID(listed)
+	canRecognizeOrphans := missingErr == nil && !hasDuplicates
 	for _, o := range listed {
 		isBelowStart := o.End <= oldest.Start
 		// An orphan comes from a failed upload or a deposed leader. The chain has passed its first offset with another object.

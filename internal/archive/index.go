@@ -16,10 +16,10 @@ import (
 type Index struct {
 	// Blocks describes the object's blocks, in order.
 	Blocks []Block
-	// Aborted has the transactions that overlap the object's offsets and were aborted before the upload.
+	// Aborted has the transactions whose abort marker is in the object.
 	Aborted []Transaction
-	// Open has the transactions that began before the object's end and had no marker at the time of the upload. The index of a
-	// later object has their outcome: a transaction that leaves Open without appearing in Aborted was committed.
+	// Open has the transactions that began before the object's end, and whose marker is in a later object. A transaction that
+	// leaves Open without appearing in Aborted was committed.
 	Open []Transaction
 	Summary
 }
@@ -31,9 +31,6 @@ type Summary struct {
 	ChainMaxTimestamp int64
 	// LastEpoch is the leader epoch of the object's last offset.
 	LastEpoch int32
-	// HasLostOutcomes means that the leader's log no longer had the transactions that were open in the previous object, as after an
-	// unclean election. Readers count those transactions as aborted.
-	HasLostOutcomes bool
 }
 
 // A Block describes a block of an object: consecutive batches that are downloaded, verified and cached together.
@@ -45,13 +42,6 @@ type Block struct {
 	// MaxTimestamp is the largest timestamp of the batches. If no batch has a timestamp, it is the time of the upload, so that
 	// retention.ms still applies. It is -1 for a block without batches.
 	MaxTimestamp int64
-}
-
-// A Transaction is an entry of an Index.
-type Transaction struct {
-	ProducerID int64
-	// First is the offset of the transaction's first record. Last is the offset of its marker, or 0 for an open transaction.
-	First, Last int64
 }
 
 // A trailer follows the lists of an encoded Index, and precedes its checksum. It has a fixed size, so a reader finds it from the end
@@ -88,12 +78,48 @@ func (o Object) EncodeIndex(x *Index) (encoded []byte) {
 func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, error) {
 	// The size of the index is known only from its trailer. One request of this size usually returns both.
 	const usualSize = 16 << 10
+	return o.decodeIndex(usualSize, func(size int64) ([]byte, error) {
+		data := make([]byte, size)
+		return data, o.readTail(ctx, store, data)
+	})
+}
+
+// ReadWhole downloads a listed object with a single request into data, which must have the length Object.Size. It verifies all
+// blocks, and returns the index. It fails like ReadIndex.
+func (o Object) ReadWhole(ctx context.Context, store bucket.Store, data []byte) (*Index, error) {
+	if len(data) > 0 { // A store cannot return an empty range.
+		if err := o.readTail(ctx, store, data); err != nil {
+			return nil, err
+		}
+	}
+	index, err := o.decodeIndex(o.Size, func(size int64) ([]byte, error) { return data[o.Size-size:], nil })
+	if err != nil {
+		return nil, err
+	}
+	first, position := o.First, int64(0)
+	for _, b := range index.Blocks {
+		batchesAt := position + BlockHeaderSize
+		end := batchesAt + int64(b.Size)
+		if end > o.Size {
+			return nil, o.corruptf("is corrupt: the block at byte %d is truncated", position)
+		}
+		if err := o.checkBlock(data[position:batchesAt], data[batchesAt:end], first, position); err != nil {
+			return nil, err
+		}
+		first, position = b.Next, end
+	}
+	return index, nil
+}
+
+// decodeIndex verifies and decodes the object's index. readTail returns the last size bytes of the object. It is called with at most
+// guessedSize, and a second time if the index is larger.
+func (o Object) decodeIndex(guessedSize int64, readTail func(size int64) ([]byte, error)) (*Index, error) {
 	var t trailer
 	fixedSize := t.indexSize() // An index with empty lists consists of the trailer and the checksum.
 	if o.Size < fixedSize {
 		return nil, o.corruptf("is corrupt: its %d bytes are too few for an index", o.Size)
 	}
-	data, err := o.readTail(ctx, store, min(o.Size, usualSize))
+	data, err := readTail(min(o.Size, guessedSize))
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +128,7 @@ func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, erro
 	case size > o.Size:
 		return nil, o.corruptf("is corrupt: its index has a wrong size, which exceeds that of the object")
 	case size > int64(len(data)):
-		if data, err = o.readTail(ctx, store, size); err != nil {
+		if data, err = readTail(size); err != nil {
 			return nil, err
 		}
 	default:
@@ -118,14 +144,14 @@ func (o Object) ReadIndex(ctx context.Context, store bucket.Store) (*Index, erro
 	return x, cmp.Or(binary.Read(r, binary.BigEndian, x.Blocks), binary.Read(r, binary.BigEndian, x.Aborted), binary.Read(r, binary.BigEndian, x.Open))
 }
 
-func (o Object) readTail(ctx context.Context, store bucket.Store, size int64) ([]byte, error) {
-	r, err := o.OpenRange(ctx, store, o.Size-size, size)
+// readTail fills data with the last bytes of the object.
+func (o Object) readTail(ctx context.Context, store bucket.Store, data []byte) error {
+	r, err := o.OpenRange(ctx, store, o.Size-int64(len(data)), int64(len(data)))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer r.Close()
-	data := make([]byte, size)
-	return data, r.readFull(data)
+	return r.readFull(data)
 }
 
 // A RangeReader downloads a part of an object.
@@ -139,7 +165,7 @@ type RangeReader struct {
 func (o Object) OpenRange(ctx context.Context, store bucket.Store, position, size int64) (*RangeReader, error) {
 	body, err := store.GetRange(ctx, o.Key(), position, size)
 	if errors.Is(err, bucket.ErrNotFound) {
-		return nil, o.corruptf("is missing")
+		return nil, o.corruptf(reasonMissing)
 	}
 	if err != nil {
 		return nil, err

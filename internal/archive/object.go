@@ -119,7 +119,7 @@ func (rq *request) close() {
 func (r *Reader) readObject(ctx context.Context, o Object, rq *request, visit func([]byte) error) error {
 	<-rq.done
 	if errors.Is(rq.err, bucket.ErrNotFound) {
-		return o.corruptf("is missing")
+		return o.corruptf(reasonMissing)
 	}
 	if rq.err != nil {
 		return rq.err

@@ -27,8 +27,8 @@ const (
 	// StateTiered means that replicas may evict what the chain has, and that clients read those records from the bucket. The chain
 	// may be the only copy, so it is never replaced or excluded. The leader changes it with a TierChange, instead of through a round.
 	StateTiered = State(protocol.ArchiveTiered)
-	// StateTieredBroken is StateTiered after the bucket has lost an object of the chain. Uploads and evictions continue, and the
-	// health report shows the loss until an operator has put the object back or deleted its offsets.
+	// StateTieredBroken is StateTiered while the bucket lacks the offsets in Progress.Missing. A replica that still has such offsets
+	// keeps them, and uploads them again. For the others, an operator must put the objects back or accept their loss.
 	StateTieredBroken = State(protocol.ArchiveTieredBroken)
 )
 
@@ -62,17 +62,74 @@ type Progress struct {
 	// FirstCheckpoint is the number of the first checkpoint that can have records of the partition, counted since the partition
 	// last entered the backup. The status uses it to tell whether a new topic is backed up yet. It is 0 in StateNone and StateExcluded.
 	FirstCheckpoint int64
+
+	// Missing has the ranges of Chain that the bucket is known to lack, sorted and without overlaps. It has a range exactly in
+	// StateTieredBroken.
+	Missing List[Range]
+	// Eviction is the zero value unless the partition is tiered.
+	Eviction Eviction
+}
+
+// Eviction is what the replicas of a tiered partition have reported about their local logs. Its fields never decrease. Each replica evicts
+// by itself and reports afterwards, so the logs may have evicted more.
+type Eviction struct {
+	// LeaderStart is the start of the leader's local log.
+	LeaderStart int64
+	// MaxTimestamp is at least the largest timestamp below LeaderStart, in Unix ms. A lookup of a later time needs only the local log.
+	MaxTimestamp int64
+	// HighestStart is the highest start of any replica's local log. The partition begins there if tiering is disabled.
+	HighestStart int64
+}
+
+// MaxTimestampBelow returns an upper bound for the timestamps of the chain's records below an offset, in Unix ms. It returns -1 if
+// the chain has no such record.
+func (p Progress) MaxTimestampBelow(offset int64) int64 {
+	switch {
+	case offset <= p.Chain.Start:
+		return -1
+	case offset <= p.Eviction.LeaderStart:
+		return min(p.Eviction.MaxTimestamp, p.Chain.MaxTimestamp)
+	}
+	return p.Chain.MaxTimestamp
+}
+
+// CommonStart returns the offset from which every replica of a tiered partition is known to have the records.
+func (p Progress) CommonStart() int64 {
+	return max(p.Chain.Start, min(p.Eviction.HighestStart, p.Chain.End))
+}
+
+// FindMissing returns the first missing offsets within a range, or an empty range if there are none.
+func (p Progress) FindMissing(within Range) Range {
+	for _, missing := range p.Missing.Items() {
+		if r := missing.Intersect(within); !r.IsEmpty() {
+			return r
+		}
+	}
+	return Range{}
+}
+
+// withMissing returns the Progress of a tiered partition whose chain lacks the given ranges, as far as the chain has those offsets.
+func (p Progress) withMissing(ranges []Range) Progress {
+	p.Missing = NewList(mergeRanges(ranges, Range{p.Chain.Start, p.Chain.End})...)
+	p.State = StateTiered
+	if p.Missing != "" {
+		p.State = StateTieredBroken
+	}
+	return p
 }
 
 // ProgressOf returns the Progress that a metadata record stores.
 func ProgressOf(r protocol.ArchiveRecord) Progress {
-	return Progress{State: State(r.State), Chain: Chain(r.Chain), FirstCheckpoint: r.FirstCheckpoint}
+	return Progress{
+		State: State(r.State), Chain: ChainOf(r.Chain), FirstCheckpoint: r.FirstCheckpoint, Missing: List[Range](r.Missing), Eviction: Eviction(r.Eviction),
+	}
 }
 
 // Record returns the metadata record that stores p for a partition.
 func (p Progress) Record(topic protocol.UUID, partition int32) *protocol.ArchiveRecord {
 	return &protocol.ArchiveRecord{
-		TopicId: topic, Partition: partition, State: int8(p.State), Chain: protocol.ArchiveRecordChain(p.Chain), FirstCheckpoint: p.FirstCheckpoint,
+		TopicId: topic, Partition: partition, State: int8(p.State), Chain: p.Chain.Record(), FirstCheckpoint: p.FirstCheckpoint,
+		Missing: []byte(p.Missing), Eviction: protocol.ArchiveRecordEviction(p.Eviction),
 	}
 }
 
@@ -91,8 +148,9 @@ var (
 	ErrChainBroken   = errors.New("the bucket lacks an object of the partition")
 	ErrChainExcluded = errors.New("the topic was excluded from the backup after its upload began")
 
-	errWrongState = errors.New("the change does not apply in the partition's state")
-	errNotAtEnd   = errors.New("the object does not follow the last committed object")
+	errWrongState     = errors.New("the change does not apply in the partition's state")
+	errNotAtEnd       = errors.New("the object does not follow the last committed object")
+	errEvictedFurther = errors.New("a replica has evicted records above the new log start offset")
 )
 
 // CheckUsable returns ErrChainBroken or ErrChainExcluded if the controller has given up a chain, and will commit no further position
@@ -154,26 +212,12 @@ func (p Progress) IsExcludedAt(metadataIndex int64) bool {
 	return p.State == StateExcluded && metadataIndex <= p.Chain.Number // Exclude numbers its empty chain with the checkpoint's index.
 }
 
-// MarkBroken records that the bucket lacks an object of the committed chain. It leads from StateActive to StateBroken and from
-// StateTiered to StateTieredBroken, and fails in the other states.
+// MarkBroken records that the bucket lacks an object of the committed chain. It leads from StateActive to StateBroken, and fails in
+// the other states. A tiered partition has ReportMissing instead.
 func (p Progress) MarkBroken() (Progress, error) {
-	switch p.State {
-	case StateActive:
-		p.State = StateBroken
-	case StateTiered:
-		p.State = StateTieredBroken
-	default:
+	if p.State != StateActive {
 		return p, errWrongState
 	}
-	return p, nil
-}
-
-// MarkIntact records that the bucket has all objects of the committed chain again. It leads from StateTieredBroken to StateTiered,
-// and fails in the other states. A chain in StateBroken does not recover, because its leader is already replacing it.
-func (p Progress) MarkIntact() (Progress, error) {
-	if p.State != StateTieredBroken {
-		return p, errWrongState
-	}
-	p.State = StateTiered
+	p.State = StateBroken
 	return p, nil
 }

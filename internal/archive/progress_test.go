@@ -2,6 +2,7 @@ package archive
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,11 +16,11 @@ var (
 
 	progressInEachState = []Progress{
 		{},
-		{StateActive, committedChain, 1},
-		{StateBroken, committedChain, 1},
-		{StateExcluded, Chain{Number: 60}, 0},
-		{StateTiered, committedChain, 1},
-		{StateTieredBroken, committedChain, 1},
+		{State: StateActive, Chain: committedChain, FirstCheckpoint: 1},
+		{State: StateBroken, Chain: committedChain, FirstCheckpoint: 1},
+		{State: StateExcluded, Chain: Chain{Number: 60}},
+		{State: StateTiered, Chain: committedChain, FirstCheckpoint: 1},
+		{State: StateTieredBroken, Chain: committedChain, FirstCheckpoint: 1, Missing: NewList(Range{40, 60})},
 	}
 )
 
@@ -42,14 +43,18 @@ func TestTransitions(t *testing.T) {
 		{"active    active    -         -         -              -            ", advance(longerChain)},
 		{"active    active    active    active    -              -            ", advance(replacingChain)},
 		{"excluded  excluded  excluded  excluded  -              -            ", exclude},
-		{"-         broken    -         -         tiered-broken  -            ", Progress.MarkBroken},
-		{"-         -         -         -         -              tiered       ", Progress.MarkIntact},
+		{"-         broken    -         -         -              -            ", Progress.MarkBroken},
+		{"-         -         -         -         tiered-broken  tiered-broken", change(ReportMissing{ChainNumber: 40, Lost: NewList(Range{20, 30})})},
+		{"-         -         -         -         -              tiered       ", change(ReportMissing{ChainNumber: 40, Found: NewList(Range{40, 60})})},
+		{"-         -         -         -         -              -            ", change(ReportMissing{ChainNumber: 39, Lost: NewList(Range{20, 30})})},
+		{"-         -         -         -         tiered         tiered-broken", change(ReportEviction{Eviction{LeaderStart: 50}})},
+		{"-         -         -         -         tiered         tiered       ", change(TrimTier{Start: 60})},
 		{"tiered    tiered    -         -         -              -            ", change(EnableTier{longerChain})},
 		{"tiered    tiered    tiered    tiered    -              -            ", change(EnableTier{replacingChain})},
 		{"tiered    tiered    tiered    tiered    -              -            ", change(EnableTier{})},
 		{"-         -         -         -         tiered         tiered-broken", change(ExtendTier{nextLink})},
 		{"-         -         -         -         tiered         tiered-broken", change(TrimTier{Start: 50})},
-		{"-         -         -         -         tiered         tiered-broken", change(TrimTierToSize{Start: 50})},
+		{"-         -         -         -         tiered         tiered-broken", change(MeasureTier{Measured: Range{50, 100}})},
 		{"-         -         -         -         active         broken       ", change(DisableTier{Start: 50})},
 	} {
 		for column, want := range strings.Fields(row.results) {
@@ -75,7 +80,7 @@ func TestTransitions(t *testing.T) {
 }
 
 func TestExclusionCoversAChainThatWasNeverReported(t *testing.T) {
-	excluded, err := Progress{StateActive, committedChain, 1}.Exclude(replacingChain.Number)
+	excluded, err := Progress{State: StateActive, Chain: committedChain}.Exclude(replacingChain.Number)
 	check(t, err)
 	if _, err := excluded.Advance(replacingChain, commitPoint); !errors.Is(err, ErrChainExcluded) {
 		t.Errorf("got the error %v for a chain that the collector may delete", err)
@@ -84,10 +89,38 @@ func TestExclusionCoversAChainThatWasNeverReported(t *testing.T) {
 
 func TestMeasuredSizeAppliesOnlyToTheMeasuredChain(t *testing.T) {
 	for measuredEnd, want := range map[int64]int64{committedChain.End: 123, committedChain.End - 1: 500} {
-		trim := TrimTierToSize{Start: 50, MeasuredEnd: measuredEnd, MeasuredBytes: 123}
-		after, err := trim.Apply(Progress{StateTiered, committedChain, 1}, commitPoint)
+		trim := MeasureTier{Measured: Range{50, measuredEnd}, Bytes: 123}
+		after, err := trim.Apply(Progress{State: StateTiered, Chain: committedChain}, commitPoint)
 		if err != nil || after.Chain.Bytes != want {
 			t.Errorf("%+v: got %d bytes and the error %v, want %d", trim, after.Chain.Bytes, err, want)
+		}
+	}
+}
+
+func TestDelayedReportHidesNoLaterLoss(t *testing.T) {
+	before := Progress{State: StateTiered, Chain: committedChain}.withMissing([]Range{{20, 50}})
+	delayed := NewReportMissing(before, []Hole{{Range: Range{30, 40}}})
+	after, err := delayed.Apply(before.withMissing([]Range{{20, 70}}), commitPoint)
+	if want := NewList(Range{30, 40}, Range{50, 70}); err != nil || after.Missing != want {
+		t.Errorf("got %v and the error %v, want %v", after.Missing.Items(), err, want.Items())
+	}
+}
+
+func TestObjectsThatReturnTakePrecedenceOverTheirReplacement(t *testing.T) {
+	chain := Chain{End: 30, LastObject: 3}
+	first := Object{First: 0, End: 10, ID: 1, Size: 100}
+	originals := []Object{first, {First: 10, End: 20, ID: 2, Previous: 1, Size: 100}, {First: 20, End: 30, ID: 3, Previous: 2, Size: 100}}
+	for name, replacement := range map[string]Object{
+		"a gap":            {First: 10, End: 30, ID: 3, Previous: 1, Size: 1},
+		"a partial upload": {First: 15, End: 30, ID: 3, Previous: 99, Size: 1000},
+	} {
+		for _, listed := range [][]Object{append([]Object{replacement}, originals...), append(slices.Clone(originals), replacement)} {
+			if objects, err := chain.Resolve(ChainID{}, listed); err != nil || !slices.Equal(objects, originals) {
+				t.Errorf("beside %s: got %v and the error %v", name, objects, err)
+			}
+			if garbage := SelectGarbage(ChainID{}, listed, &chain, 0); len(garbage) > 0 {
+				t.Errorf("beside %s: %v are garbage", name, garbage)
+			}
 		}
 	}
 }

@@ -1,8 +1,8 @@
 package archive
 
-// A TierChange is a transition of a Progress that the leader of a tiered partition requests from the controller (decision 0080).
-// It is an EnableTier, ExtendTier, TrimTier, TrimTierToSize or DisableTier. A change does not apply to its own result, so a leader
-// may repeat a request whose outcome it does not know.
+// A TierChange is a transition of a Progress that a replica of a tiered partition requests from the controller (decision 0080). The
+// types in this file implement it. A change does not apply to its own result, so a replica may repeat a request whose outcome it does
+// not know.
 type TierChange interface {
 	// Apply returns the changed Progress, or p and the reason why the change does not apply. The caller must check that the change
 	// is from the current leader epoch.
@@ -47,14 +47,14 @@ func (c ExtendTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
 	if !p.State.IsTiered() {
 		return p, errWrongState
 	}
-	if c.Link.ChainNumber != p.Chain.Number || !c.Link.Follows(p.Chain) {
+	if !c.Link.Follows(p.Chain) {
 		return p, errNotAtEnd
 	}
 	p.Chain = p.Chain.Extend(c.Link)
 	return p, nil
 }
 
-// TrimTier deletes the oldest records of a tiered partition, as DeleteRecords or retention.ms requires.
+// TrimTier deletes the oldest records of a tiered partition, as DeleteRecords or retention requires.
 type TrimTier struct {
 	// Start is the new log start offset. It may be beyond the chain's end, which then moves there too.
 	Start int64
@@ -69,46 +69,97 @@ func (c TrimTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
 		return p, ErrNotNewer
 	}
 	p.Chain = p.Chain.Trim(c.Start)
-	return p, nil
+	return p.withMissing(p.Missing.Items()), nil
 }
 
-// TrimTierToSize is TrimTier for retention.bytes. The leader has added up the sizes of the remaining objects to find Start, so the
-// change also replaces the estimate in Chain.Bytes with that sum.
-type TrimTierToSize struct {
-	// Start is the new log start offset.
-	Start int64
-	// MeasuredBytes is the size of the offsets from Start up to MeasuredEnd. The size is ignored if the chain has grown since.
-	MeasuredEnd, MeasuredBytes int64
+// MeasureTier is the result of the leader's search of the bucket for expired records. It deletes those like TrimTier, and replaces the
+// chain's estimates with exact values.
+type MeasureTier struct {
+	// Measured has the offsets that remain. Its end is the chain's end at the time of the search.
+	Measured Range
+	// These become the chain's fields of the same names, unless the chain has changed since the search.
+	Bytes, FirstTimestamp int64
 }
 
 // Apply implements TierChange.
-func (c TrimTierToSize) Apply(p Progress, at CommitPoint) (Progress, error) {
-	next, err := TrimTier{Start: c.Start}.Apply(p, at)
-	if err == nil && c.MeasuredEnd == p.Chain.End {
-		next.Chain.Bytes = c.MeasuredBytes
+func (c MeasureTier) Apply(p Progress, at CommitPoint) (Progress, error) {
+	if !p.State.IsTiered() {
+		return p, errWrongState
 	}
-	return next, err
+	next, _ := TrimTier{Start: c.Measured.First}.Apply(p, at) // If nothing has expired, the measurement still applies.
+	if c.Measured == (Range{next.Chain.Start, next.Chain.End}) {
+		next.Chain.Bytes, next.Chain.FirstTimestamp, next.Chain.IsEstimated = c.Bytes, c.FirstTimestamp, false
+	}
+	return requireChange(p, next)
+}
+
+// requireChange returns next, and fails if next does not differ from p.
+func requireChange(p, next Progress) (Progress, error) {
+	if next == p {
+		return p, ErrNotNewer
+	}
+	return next, nil
+}
+
+// ReportEviction raises the fields of Progress.Eviction.
+type ReportEviction struct{ Eviction Eviction }
+
+// Apply implements TierChange.
+func (c ReportEviction) Apply(p Progress, _ CommitPoint) (Progress, error) {
+	if !p.State.IsTiered() {
+		return p, errWrongState
+	}
+	next := p
+	next.Eviction.HighestStart = max(p.Eviction.HighestStart, c.Eviction.HighestStart)
+	if c.Eviction.LeaderStart > p.Eviction.LeaderStart {
+		next.Eviction.LeaderStart = c.Eviction.LeaderStart
+		next.Eviction.MaxTimestamp = max(p.Eviction.MaxTimestamp, c.Eviction.MaxTimestamp)
+	}
+	return requireChange(p, next)
+}
+
+// ReportMissing updates Progress.Missing, and so leads to StateTiered or StateTieredBroken. Any node may report what it has seen in
+// the bucket. A report names only its own findings, so that a delayed report cannot hide a loss that another node has found since.
+type ReportMissing struct {
+	ChainNumber int64
+	// Found has the ranges that were missing when the node began to list the bucket, and Lost has the ranges that the listing lacked.
+	// An offset that is in both stays missing.
+	Found, Lost List[Range]
+}
+
+// NewReportMissing returns the report of a listing of a whole chain. before is the partition's state from before the listing.
+func NewReportMissing(before Progress, holes []Hole) ReportMissing {
+	return ReportMissing{ChainNumber: before.Chain.Number, Found: before.Missing, Lost: NewList(ListRanges(holes)...)}
+}
+
+// Apply implements TierChange.
+func (c ReportMissing) Apply(p Progress, _ CommitPoint) (Progress, error) {
+	if !p.State.IsTiered() || c.ChainNumber != p.Chain.Number {
+		return p, errWrongState
+	}
+	return requireChange(p, p.withMissing(append(subtractRanges(p.Missing.Items(), c.Found.Items()), c.Lost.Items()...)))
 }
 
 // DisableTier leads from StateTiered to StateActive, and from StateTieredBroken to StateBroken. The evicted records are deleted from
 // the partition, and the rest of the chain continues as its backup.
 type DisableTier struct {
-	// Start is the new log start offset, which is the start of the leader's local log.
+	// Start is the new log start offset, which must be at least Progress.CommonStart.
 	Start int64
 }
 
 // Apply implements TierChange.
 func (c DisableTier) Apply(p Progress, _ CommitPoint) (Progress, error) {
-	switch p.State {
-	case StateTiered:
-		p.State = StateActive
-	case StateTieredBroken:
-		p.State = StateBroken
-	default:
+	if !p.State.IsTiered() {
 		return p, errWrongState
 	}
-	p.Chain = p.Chain.Trim(c.Start)
-	return p, nil
+	if c.Start < p.CommonStart() {
+		return p, errEvictedFurther
+	}
+	next := Progress{State: StateActive, Chain: p.Chain.Trim(c.Start), FirstCheckpoint: p.FirstCheckpoint}
+	if p.State == StateTieredBroken {
+		next.State = StateBroken
+	}
+	return next, nil
 }
 
 // A LogPosition describes a replica's local log for Chain.Diverges.

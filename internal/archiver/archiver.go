@@ -5,6 +5,7 @@
 //
 //   - The uploader schedules a chainWriter for each partition, which copies the log into objects.
 //   - The committer has the controller commit the changes of tiered partitions.
+//   - The repairer uploads records again that the bucket has lost. It also works for the partitions that the broker follows.
 //   - The restorer runs a loader for each partition that is being restored, which appends the backup's records to the log.
 //
 // These parts run on the active controller's node:
@@ -92,6 +93,7 @@ type Archiver struct {
 	Options
 	uploader     *uploader
 	committer    *committer
+	repairer     *repairer
 	checkpointer *checkpointer
 	collector    *collector
 	restorer     *restorer
@@ -137,6 +139,7 @@ func New(o Options) *Archiver {
 		queued: timing.NewSignal(), hasBackup: timing.NewSignal(), uploads: make(map[partitionID]*upload),
 	}
 	a.committer = &committer{archiver: a, queued: timing.NewSignal()}
+	a.repairer = &repairer{archiver: a}
 	a.checkpointer = &checkpointer{archiver: a, lock: semaphore.NewWeighted(1)}
 	a.collector = &collector{archiver: a, due: timing.NewSignal()}
 	a.restorer = &restorer{archiver: a, pacer: newPacer(o.Pacer.HasProducers), changed: timing.NewSignal(), slots: semaphore.NewWeighted(maxTransfers)}
@@ -180,6 +183,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 	if a.URL != "" {
 		wg.Go(func() { a.checkpointer.run(ctx) })
 		wg.Go(func() { a.collector.run(ctx) })
+		wg.Go(func() { a.repairer.run(ctx) })
 	}
 	<-ctx.Done()
 	a.Remote.Close()
@@ -347,6 +351,11 @@ func findPartition(img *metadata.Image, id partitionID) *metadata.Partition {
 // findProgress returns what the controller has committed about a partition's objects.
 func findProgress(img *metadata.Image, id partitionID) archive.Progress {
 	return archive.ProgressOf(img.Archive(id.TopicId, id.Partition))
+}
+
+// findChainID returns the directory of a partition's chain in the image's backup.
+func findChainID(img *metadata.Image, id partitionID, c archive.Chain) archive.ChainID {
+	return archive.ChainID{Backup: img.Backup().Id, Topic: id.TopicId, Partition: id.Partition, Number: c.Number}
 }
 
 // recordProgress returns the records that commit a partition's next state.

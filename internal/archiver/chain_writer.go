@@ -32,10 +32,8 @@ const (
 type chainWriter struct {
 	// The fields of this group never change, so any goroutine may read them.
 	uploader *uploader
-	backup   string
-	id       partitionID
-	epoch    record.LeaderEpoch
-	replica  *replica.Partition
+	leadership
+	replica *replica.Partition
 
 	// The remaining fields belong to the goroutine that runs the current turn.
 
@@ -49,6 +47,9 @@ type chainWriter struct {
 	// purgedBeforeChain is the log's commitlog.CompactionState.PurgedTo at the last time when the chain was empty. Those purges are
 	// harmless, because the chain never received the records that the purged tombstones and markers referred to.
 	purgedBeforeChain record.Offset
+	// hasFinalValues means that this writer began the chain while the log was not being compacted. The chain then has no value that
+	// compaction has removed from the log.
+	hasFinalValues bool
 	// consistentFrom is the lowest end offset at which the chain can be restored. Compaction may remove a value before its upload,
 	// so the chain must also reach the value that replaced it, and that value's transaction marker. It describes the log, so it
 	// also applies to a new chain.
@@ -57,8 +58,13 @@ type chainWriter struct {
 	// lastUpload is the last object that was uploaded for a tiered partition, or nil. If its commit fails, the next turn commits the
 	// same object, instead of uploading the records again.
 	lastUpload *archive.Link
-	// lastAgeSearch saves a tiered partition from searching the bucket at every check of retention.ms.
-	lastAgeSearch ageSearch
+}
+
+// A leadership identifies a partition during one backup and one leader epoch. The controller commits only changes of the current one.
+type leadership struct {
+	backup string
+	id     partitionID
+	epoch  record.LeaderEpoch
 }
 
 // A turnResult is the part of a chainWriter's state that the uploader needs to schedule turns and to respond to the controller. Only
@@ -72,9 +78,9 @@ type turnResult struct {
 	completedRound int64
 	// coveredBytes estimates how much of commitlog.Log.AppendedBytes has been uploaded. The rest is the backlog.
 	coveredBytes int64
-	// uploadedAt is when the last object of a tiered partition was uploaded.
-	uploadedAt time.Time
-	// retentionDueAt is when retention is next enforced on a tiered partition.
+	// uploadedStable is the log's last stable offset from before the last upload of a tiered partition that reached the high watermark.
+	uploadedStable record.Offset
+	// retentionDueAt is when the bucket is next searched for the expired records of a tiered partition.
 	retentionDueAt time.Time
 }
 
@@ -131,6 +137,11 @@ func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error
 		return w.advanceTier(ctx, log, requested.round)
 	}
 
+	// The writer is behind the controller if tiering was disabled since its last turn.
+	if committed.State == archive.StateActive && committed.Chain.Supersedes(w.chain) {
+		w.followCommitted()
+	}
+
 	wantsTier := w.replica.TierConfig().WantsTier
 	if wantsTier { // This turn may not come from a round, which would have checked the bucket.
 		if err := w.uploader.confirmOwnership(ctx); err != nil {
@@ -156,11 +167,11 @@ func (w *chainWriter) advanceBackup(ctx context.Context, img *metadata.Image, lo
 	if err != nil {
 		return err
 	}
-	w.followLog(img, log)
+	w.followLog(img, log, wantsTier)
 
 	// Tiering commits w.chain. If that chain is not restorable yet, it must not displace a position that has records.
 	canCommitChain := !w.isCatchingUp() || w.result.restorable.IsEmpty()
-	if wantsTier && canCommitChain {
+	if wantsTier && canCommitChain && !w.mayHaveErasedValues(log) {
 		return w.commitTier(ctx, archive.EnableTier{Chain: w.chain})
 	}
 
@@ -245,8 +256,8 @@ func (w *chainWriter) updateGoal(log *commitlog.Log, round int64, highWatermark 
 
 // extend uploads one object with records below the offset until, and adds it to the chain of a partition that is not tiered.
 func (w *chainWriter) extend(ctx context.Context, log *commitlog.Log, until record.Offset) error {
-	o := w.newObject(ctx, log, until)
-	if err := w.upload(ctx, o); err != nil {
+	o, err := w.uploadNext(ctx, log, until)
+	if err != nil {
 		return err
 	}
 	if w.hasMissedPurge(log) { // The object may lack a tombstone. The next turn begins a new chain.
@@ -261,25 +272,33 @@ func (w *chainWriter) extend(ctx context.Context, log *commitlog.Log, until reco
 	return nil
 }
 
-// newObject returns an object that begins at the chain's end, and has no blocks yet.
-func (w *chainWriter) newObject(ctx context.Context, log *commitlog.Log, until record.Offset) *logObject {
-	u := w.uploader
-	o := &logObject{log: log, until: until, pace: func(bytes int) { u.pacer.wait(ctx, bytes) }, uploadMs: u.archiver.Now().UnixMilli()}
-	o.Object = archive.Object{
-		Chain: archive.ChainID{Backup: w.backup, Topic: w.id.TopicId, Partition: w.id.Partition, Number: w.chain.Number},
-		First: w.chain.End, End: w.chain.End, ID: u.archiver.newNonce(), Previous: w.chain.LastObject,
-	}
-	o.index.ChainMaxTimestamp = w.chain.MaxTimestamp
-	o.followsOpenTransactions = w.chain.StableEnd < w.chain.End
-	return o
+// chainID returns the directory of w.chain.
+func (w *chainWriter) chainID() archive.ChainID {
+	return archive.ChainID{Backup: w.backup, Topic: w.id.TopicId, Partition: w.id.Partition, Number: w.chain.Number}
 }
 
-// upload chooses the blocks of a new object, and writes the object to the bucket.
-func (w *chainWriter) upload(ctx context.Context, o *logObject) error {
-	u := w.uploader
-	if err := o.plan(); err != nil {
-		return newLogReadError(err)
+// uploadNext writes an object that continues w.chain with records below the offset until.
+func (w *chainWriter) uploadNext(ctx context.Context, log *commitlog.Log, until record.Offset) (*logObject, error) {
+	o, err := w.uploader.planObject(ctx, w.chainID(), w.chain, log, until)
+	if err != nil {
+		return nil, err
 	}
+	return o, w.uploader.upload(ctx, o)
+}
+
+// planObject chooses the blocks of an object that continues the position after with records below the offset until.
+func (u *uploader) planObject(ctx context.Context, id archive.ChainID, after archive.Chain, log *commitlog.Log, until record.Offset) (*logObject, error) {
+	o := &logObject{
+		Object: archive.Object{Chain: id, First: after.End, End: after.End, ID: u.archiver.newNonce(), Previous: after.LastObject},
+		log:    log, until: until, openBefore: after.Open.Items(),
+		pace: func(bytes int) { u.pacer.wait(ctx, bytes) }, uploadMs: u.archiver.Now().UnixMilli(),
+	}
+	o.index.ChainMaxTimestamp = after.MaxTimestamp
+	return o, o.plan()
+}
+
+// upload writes a planned object to the bucket.
+func (u *uploader) upload(ctx context.Context, o *logObject) error {
 	store, err := u.archiver.OwnBucket()
 	if err != nil {
 		return err

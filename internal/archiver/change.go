@@ -59,6 +59,8 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 		return a.restore(ctx, req, isDryRun)
 	case protocol.BackupCancel:
 		return a.cancel(ctx, req.Topics, isDryRun)
+	case protocol.BackupAcceptLoss:
+		return a.acceptLoss(ctx, req.Topics, isDryRun)
 	case protocol.BackupCheckpoint, protocol.BackupReset:
 		if isDryRun {
 			return &result{BackupId: ownBackupID(a.Store.Image())}, nil

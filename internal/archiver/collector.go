@@ -20,7 +20,8 @@ import (
 //  1. expireCheckpoints deletes the checkpoints that are older than backup.retention.ms. This step comes first, so that an
 //     interrupted collection leaves no checkpoint without its objects.
 //  2. A sweep lists all objects, and deletes those that archive.SelectGarbage selects for the oldest remaining checkpoint.
-//  3. updateBrokenStates uses the same listing to find the committed chains that have lost an object.
+//  3. updateBrokenStates uses the same listing to find the committed chains that have lost an object, and releasePredecessors to find
+//     the predecessors that are no longer needed.
 type collector struct {
 	archiver *Archiver
 	// due wakes run. newest is the checkpoint from which that collection measures the ages of the others.
@@ -31,7 +32,9 @@ type collector struct {
 	// oldestRetained is the oldest checkpoint that the last collection kept, or nil. A round uses it to drop the deleted topics that
 	// can no longer be restored from archive.Checkpoint.Removed.
 	oldestRetained atomic.Pointer[archive.Name]
-	failure        failure
+	// released has the predecessors that the last collection found to be unneeded, or is nil. The next round drops them.
+	released atomic.Pointer[release]
+	failure  failure
 }
 
 // request makes the next round begin a collection.
@@ -95,7 +98,10 @@ func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 		return err
 	}
 
-	s := &sweep{store: store, oldest: oldest, oldestTopics: oldest.TopicsByID(), img: a.Store.Image(), isIntact: make(map[partitionID]bool)}
+	s := &sweep{
+		store: store, oldest: oldest, oldestTopics: oldest.TopicsByID(), img: a.Store.Image(),
+		holes: make(map[position][]archive.Hole), isNeeded: make(map[string]bool),
+	}
 	if s.img.Backup().Id != newest.Backup { // The operator has reset the backup, and the old one must stay as it is.
 		return nil
 	}
@@ -105,7 +111,7 @@ func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	if err := c.updateBrokenStates(ctx, s); err != nil {
 		return fmt.Errorf("the check for missing objects has failed: %w", err)
 	}
-	return nil
+	return c.releasePredecessors(ctx, s)
 }
 
 // expireCheckpoints deletes the checkpoints that are older than backup.retention.ms by archive.Name.ClockMs, and returns the
@@ -159,10 +165,19 @@ type sweep struct {
 	oldestTopics map[metadata.TopicID]*archive.Topic
 	// img is from before the listing. The objects of its committed positions were written by then, so the listing must show them.
 	img *metadata.Image
-	// isIntact is true for the partitions of which the listing has shown all committed objects.
-	isIntact map[partitionID]bool
+	// holes has an entry for each committed or oldest position of whose chain the listing has shown any object. The value is what the
+	// listing lacked of that position.
+	holes map[position][]archive.Hole
+	// isNeeded is true for the predecessors that findHoles has needed.
+	isNeeded map[string]bool
 	// garbage has the keys that wait for their deletion.
 	garbage []string
+}
+
+// A position is a chain of a partition at one time.
+type position struct {
+	partition partitionID
+	chain     archive.Chain
 }
 
 // run lists the backup's objects, and deletes the garbage as it goes. It fails with the errors of the store.
@@ -195,24 +210,29 @@ func (s *sweep) run(ctx context.Context) error {
 	return forEach(ctx, s.garbage, s.store.Delete)
 }
 
-// examine updates isIntact and garbage with all listed objects of one chain.
+// examine updates holes and garbage with all listed objects of one chain.
 func (s *sweep) examine(listed []archive.Object) {
 	id := listed[0].Chain
 	partition := partitionID{TopicId: id.Topic, Partition: id.Partition}
 	isCommitted := make(map[archive.Object]bool)
 	if committed := findProgress(s.img, partition).Chain; committed.Number == id.Number {
-		objects, err := committed.Resolve(id, listed)
-		s.isIntact[partition] = err == nil
+		objects, holes := committed.Survey(id, listed)
+		s.holes[position{partition, committed}] = holes
 		for _, o := range objects {
 			isCommitted[o] = true
 		}
 	}
 
+	oldest := s.findOldestPosition(partition)
+	if oldest != nil && oldest.Number == id.Number {
+		_, s.holes[position{partition, *oldest}] = oldest.Survey(id, listed)
+	}
+
 	if slices.Contains(s.oldest.Spared, archive.TopicID{UUID: id.Topic}) {
 		return
 	}
-	for _, o := range archive.SelectGarbage(id, listed, s.findOldestPosition(partition), s.oldest.MetadataIndex) {
-		// SelectGarbage selects a committed object only if a clone of this cluster wrote the oldest checkpoint.
+	for _, o := range archive.SelectGarbage(id, listed, oldest, s.oldest.MetadataIndex) {
+		// SelectGarbage selects a committed object only after a repair, or if a clone of this cluster wrote the oldest checkpoint.
 		if !isCommitted[o] {
 			s.garbage = append(s.garbage, o.Key())
 		}
@@ -228,63 +248,71 @@ func (s *sweep) findOldestPosition(id partitionID) *archive.Chain {
 	return &t.Partitions[id.Partition].Chain
 }
 
-// checkIntact reports whether the bucket has all objects of a committed chain. It fails with the errors of the store.
-func (s *sweep) checkIntact(ctx context.Context, id partitionID, committed archive.Chain) (bool, error) {
-	if committed.IsEmpty() || s.isIntact[id] {
-		return true, nil
+// findHoles returns what the bucket lacks of a position that is committed or in the oldest checkpoint. It fails with the errors of the store.
+func (s *sweep) findHoles(ctx context.Context, p position) ([]archive.Hole, error) {
+	id := findChainID(s.img, p.partition, p.chain)
+	holes, isListed := s.holes[p]
+	if !isListed {
+		_, holes = p.chain.Survey(id, nil)
 	}
-	b := s.img.Backup()
-	if len(b.Predecessors) == 0 {
-		return false, nil
+	predecessors := s.img.Backup().Predecessors
+	if len(holes) == 0 || len(predecessors) == 0 {
+		return holes, nil
 	}
+
 	// The sweep has listed only the current backup, but a tiered chain can begin in a predecessor.
-	chainID := archive.ChainID{Backup: b.Id, Topic: id.TopicId, Partition: id.Partition, Number: committed.Number}
-	_, err := archive.ListObjects(ctx, s.store, chainID, committed, b.Predecessors)
-	if isCorrupt(err) {
-		return false, nil
+	objects, holes, err := archive.SurveyBucket(ctx, s.store, id, p.chain, predecessors)
+	for _, o := range objects {
+		s.isNeeded[o.Chain.Backup] = true
 	}
-	return err == nil, err
+	for _, predecessor := range predecessors { // An operator may put a missing object back into any of them.
+		s.isNeeded[predecessor] = s.isNeeded[predecessor] || len(holes) > 0
+	}
+	return holes, err
 }
 
 // A chainCheck is what a sweep has found out about the committed chain of a partition.
 type chainCheck struct {
-	partition   partitionID
-	chainNumber int64
-	isIntact    bool
+	partition partitionID
+	report    archive.ReportMissing
 }
 
 // apply returns the state that the result of the check leads to, and whether that is a change.
 func (c chainCheck) apply(current archive.Progress) (next archive.Progress, hasChanged bool) {
-	if current.Chain.Number != c.chainNumber { // The chain was replaced, or the topic was deleted, during the sweep.
+	var err error
+	switch {
+	case current.Chain.Number != c.report.ChainNumber: // The chain was replaced, or the topic was deleted, during the sweep.
+		return current, false
+	case current.State.IsTiered():
+		next, err = c.report.Apply(current, archive.CommitPoint{})
+	case c.report.Lost != "":
+		next, err = current.MarkBroken()
+	default:
 		return current, false
 	}
-	transition := current.MarkBroken
-	if c.isIntact {
-		transition = current.MarkIntact
-	}
-	next, err := transition()
 	return next, err == nil
 }
 
-// updateBrokenStates marks the committed chains that have lost an object as broken, and the tiered chains that have all objects again
-// as intact. archive.StateBroken and archive.StateTieredBroken describe the consequences.
+// updateBrokenStates marks the committed chains that have lost an object as broken, and updates the missing ranges of the tiered
+// chains. archive.StateBroken and archive.StateTieredBroken describe the consequences.
 func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 	var changes []chainCheck
-	namesByState := make(map[archive.State][]string)
+	var brokenNames []string
 	for r := range s.img.Archives() {
 		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
 		committed := archive.ProgressOf(*r)
-		isIntact, err := s.checkIntact(ctx, id, committed.Chain)
+		holes, err := s.findHoles(ctx, position{id, committed.Chain})
 		if err != nil {
 			return err
 		}
-		check := chainCheck{partition: id, chainNumber: committed.Chain.Number, isIntact: isIntact}
+		check := chainCheck{partition: id, report: archive.NewReportMissing(committed, holes)}
 		next, hasChanged := check.apply(committed)
-		if !hasChanged {
-			continue
+		if hasChanged {
+			changes = append(changes, check)
 		}
-		changes = append(changes, check)
-		namesByState[next.State] = append(namesByState[next.State], partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
+		if hasChanged && next.State == archive.StateBroken { // The repairer logs the losses of tiered partitions.
+			brokenNames = append(brokenNames, partitionName(s.img.TopicByID(r.TopicId).Name, r.Partition))
+		}
 	}
 
 	err := commitEach(ctx, c.archiver, changes, func(img *metadata.Image, check chainCheck) []metadata.Record {
@@ -294,19 +322,36 @@ func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 		}
 		return recordProgress(check.partition, next)
 	})
-	if err != nil {
-		return err
+	if err == nil && len(brokenNames) > 0 {
+		c.archiver.Logger.Warn("objects of the backup are missing; uploading their partitions again", "partitions", health.Abbreviate(brokenNames, maxListed))
 	}
-	for state, names := range namesByState {
-		logger := c.archiver.Logger.With("partitions", health.Abbreviate(names, maxListed))
-		switch state {
-		case archive.StateBroken:
-			logger.Warn("objects of the backup are missing; uploading their partitions again")
-		case archive.StateTieredBroken:
-			logger.Warn("objects of tiered partitions are missing; their evicted records are unreadable")
-		case archive.StateTiered:
-			logger.Info("tiered partitions have all of their objects again")
+	return err
+}
+
+// A release has the predecessors that a backup no longer needs.
+type release struct {
+	backup       string
+	predecessors []string
+}
+
+// releasePredecessors finds the predecessors that neither a committed position nor a retained checkpoint needs. It must follow
+// updateBrokenStates, which has checked the committed positions. Positions only move forward, so the oldest checkpoint stands for all.
+func (c *collector) releasePredecessors(ctx context.Context, s *sweep) error {
+	b := s.img.Backup()
+	// The oldest checkpoint does not stand for the later ones if it is empty or corrupt, or has spared a topic. And a partition that is
+	// late may yet find uncommitted objects in a predecessor; see closeGap.
+	isOldestComplete := s.oldest.MetadataIndex > 0 && len(s.oldest.Spared) == 0
+	if len(b.Predecessors) == 0 || !isOldestComplete || len(b.LateTopics) > 0 {
+		return nil
+	}
+	for _, t := range s.oldest.Topics {
+		for i, p := range t.Partitions {
+			if _, err := s.findHoles(ctx, position{partitionID{TopicId: t.ID.UUID, Partition: int32(i)}, p.Chain}); err != nil {
+				return fmt.Errorf("cannot check whether the previous backups are still needed: %w", err)
+			}
 		}
 	}
+	unneeded := slices.DeleteFunc(slices.Clone(b.Predecessors), func(id string) bool { return s.isNeeded[id] })
+	c.released.Store(&release{backup: b.Id, predecessors: unneeded})
 	return nil
 }

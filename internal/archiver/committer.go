@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -23,37 +24,48 @@ type committer struct {
 	queued   timing.Signal
 
 	mu sync.Mutex
-	// changes has the waiting changes, oldest first. notify has the callback of each change at the same index.
+	// changes has the waiting changes, oldest first. notify has the channel for the result of each change at the same index.
 	changes []protocol.CommitTiersRequestChange
-	notify  []func(error)
+	notify  []chan<- error
 }
 
-// submit queues a change of the writer's partition, and does not block. It later calls done, which must not wait. A nil
-// error means that the controller has decided, and that this node's image shows whether the change was accepted. After any
-// other error, the change may or may not be committed.
-func (c *committer) submit(w *chainWriter, change archive.TierChange, done func(error)) {
-	encoded := encodeChange(change)
-	encoded.BackupId = w.backup
-	encoded.TopicId, encoded.Partition = w.id.TopicId, w.id.Partition
-	encoded.LeaderEpoch = int32(w.epoch)
+// commit queues a change of a partition, and waits for the result or until ctx ends. A nil error means that the controller has decided,
+// and that this node's image shows whether the change was accepted. After an error, the change may or may not be committed.
+func (c *committer) commit(ctx context.Context, of leadership, change archive.TierChange) error {
+	return c.commitAll(ctx, []partitionChange{{of, change}})
+}
 
+// A partitionChange is a change with the partition to which it applies.
+type partitionChange struct {
+	leadership
+	change archive.TierChange
+}
+
+// commitAll is commit for several changes, which share requests. It returns the first error.
+func (c *committer) commitAll(ctx context.Context, changes []partitionChange) error {
+	done := make(chan error, len(changes))
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.changes = append(c.changes, encoded)
-	c.notify = append(c.notify, done)
-	c.queued.Notify()
-}
-
-// commit submits a change and waits for the result, or until ctx ends.
-func (c *committer) commit(ctx context.Context, w *chainWriter, change archive.TierChange) error {
-	done := make(chan error, 1)
-	c.submit(w, change, func(err error) { done <- err })
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
+	for _, p := range changes {
+		encoded := encodeChange(p.change)
+		encoded.BackupId = p.backup
+		encoded.TopicId, encoded.Partition = p.id.TopicId, p.id.Partition
+		encoded.LeaderEpoch = int32(p.epoch)
+		c.changes = append(c.changes, encoded)
+		c.notify = append(c.notify, done)
 	}
+	c.mu.Unlock()
+	c.queued.Notify()
+
+	var firstErr error
+	for range changes {
+		select {
+		case err := <-done:
+			firstErr = cmp.Or(firstErr, err)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return firstErr
 }
 
 // run sends one request at a time until ctx ends.
@@ -78,7 +90,7 @@ func (c *committer) run(ctx context.Context) {
 		sentAt := time.Now()
 		err := c.send(ctx, &protocol.CommitTiersRequest{Changes: changes})
 		for _, done := range notify {
-			done(err)
+			done <- err
 		}
 		timing.Sleep(ctx, commitPeriod-time.Since(sentAt))
 	}
@@ -159,13 +171,23 @@ func encodeChange(change archive.TierChange) protocol.CommitTiersRequestChange {
 	type encoded = protocol.CommitTiersRequestChange
 	switch c := change.(type) {
 	case archive.EnableTier:
-		return encoded{Action: protocol.TierEnable, Chain: protocol.CommitTiersRequestChain(c.Chain)}
+		return encoded{Action: protocol.TierEnable, Chain: protocol.CommitTiersRequestChain(c.Chain.Record())}
 	case archive.ExtendTier:
-		return encoded{Action: protocol.TierExtend, Link: protocol.CommitTiersRequestLink(c.Link)}
+		l := c.Link
+		return encoded{Action: protocol.TierExtend, Link: protocol.CommitTiersRequestLink{
+			ChainNumber: l.ChainNumber, Object: l.Object, Previous: l.Previous, First: l.First, End: l.End, Bytes: l.Bytes,
+			LastEpoch: l.LastEpoch, Open: []byte(l.Open), MaxTimestamp: l.MaxTimestamp, FirstTimestamp: l.FirstTimestamp,
+		}}
 	case archive.TrimTier:
 		return encoded{Action: protocol.TierTrim, Start: c.Start}
-	case archive.TrimTierToSize:
-		return encoded{Action: protocol.TierTrimToSize, Start: c.Start, MeasuredEnd: c.MeasuredEnd, MeasuredBytes: c.MeasuredBytes}
+	case archive.MeasureTier:
+		return encoded{
+			Action: protocol.TierMeasure, Start: c.Measured.First, MeasuredEnd: c.Measured.End, MeasuredBytes: c.Bytes, MeasuredTimestamp: c.FirstTimestamp,
+		}
+	case archive.ReportEviction:
+		return encoded{Action: protocol.TierReportEviction, Eviction: protocol.CommitTiersRequestEviction(c.Eviction)}
+	case archive.ReportMissing:
+		return encoded{Action: protocol.TierReportMissing, ChainNumber: c.ChainNumber, Found: []byte(c.Found), Lost: []byte(c.Lost)}
 	case archive.DisableTier:
 		return encoded{Action: protocol.TierDisable, Start: c.Start}
 	}
@@ -176,13 +198,21 @@ func encodeChange(change archive.TierChange) protocol.CommitTiersRequestChange {
 func decodeChange(c *protocol.CommitTiersRequestChange) (archive.TierChange, error) {
 	switch c.Action {
 	case protocol.TierEnable:
-		return archive.EnableTier{Chain: archive.Chain(c.Chain)}, nil
+		return archive.EnableTier{Chain: archive.ChainOf(protocol.ArchiveRecordChain(c.Chain))}, nil
 	case protocol.TierExtend:
-		return archive.ExtendTier{Link: archive.Link(c.Link)}, nil
+		l := c.Link
+		return archive.ExtendTier{Link: archive.Link{
+			ChainNumber: l.ChainNumber, Object: l.Object, Previous: l.Previous, First: l.First, End: l.End, Bytes: l.Bytes,
+			LastEpoch: l.LastEpoch, Open: archive.List[archive.Transaction](l.Open), MaxTimestamp: l.MaxTimestamp, FirstTimestamp: l.FirstTimestamp,
+		}}, nil
 	case protocol.TierTrim:
 		return archive.TrimTier{Start: c.Start}, nil
-	case protocol.TierTrimToSize:
-		return archive.TrimTierToSize{Start: c.Start, MeasuredEnd: c.MeasuredEnd, MeasuredBytes: c.MeasuredBytes}, nil
+	case protocol.TierMeasure:
+		return archive.MeasureTier{Measured: archive.Range{First: c.Start, End: c.MeasuredEnd}, Bytes: c.MeasuredBytes, FirstTimestamp: c.MeasuredTimestamp}, nil
+	case protocol.TierReportEviction:
+		return archive.ReportEviction{Eviction: archive.Eviction(c.Eviction)}, nil
+	case protocol.TierReportMissing:
+		return archive.ReportMissing{ChainNumber: c.ChainNumber, Found: archive.List[archive.Range](c.Found), Lost: archive.List[archive.Range](c.Lost)}, nil
 	case protocol.TierDisable:
 		return archive.DisableTier{Start: c.Start}, nil
 	}

@@ -78,7 +78,7 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 	c := r.checkpoint
 	c.ClusterID = img.ClusterID()
 	c.MetadataIndex = int64(img.Index())
-	c.Predecessors = r.backup.Predecessors
+	r.addPredecessors()
 	previous := r.previous.TopicsByID()
 	for t := range img.Topics() {
 		if !r.archiver.isIncluded(img, t) {
@@ -107,6 +107,24 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 		c.Topics = append(c.Topics, saved)
 	}
 	c.Removed = r.listRemoved()
+}
+
+// addPredecessors adds the backup's predecessors to the checkpoint, and moves those that the collector has released to the former ones.
+func (r *round) addPredecessors() {
+	c := r.checkpoint
+	c.FormerPredecessors = slices.Clone(r.previous.FormerPredecessors)
+	released := r.archiver.collector.released.Load()
+	for _, id := range r.backup.Predecessors {
+		isReleased := released != nil && released.backup == r.backup.Id && slices.Contains(released.predecessors, id)
+		switch {
+		case slices.Contains(c.FormerPredecessors, id): // The previous round has written its checkpoint, but has not committed its summary.
+		case isReleased:
+			c.FormerPredecessors = append(c.FormerPredecessors, id)
+			r.archiver.Logger.Info("previous backup is no longer needed, and can be deleted", "backup", id)
+		default:
+			c.Predecessors = append(c.Predecessors, id)
+		}
+	}
 }
 
 // listRemoved returns the topics that retained checkpoints have, and that this round's checkpoint lacks.
@@ -189,7 +207,7 @@ func (r *round) summarize() protocol.BackupRecord {
 	s := protocol.BackupRecord{
 		Id: r.backup.Id, Generation: r.backup.Generation, ClaimedNumber: c.Name.Number, ClaimedNonce: c.Name.Nonce,
 		WrittenNumber: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
-		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs, Predecessors: r.backup.Predecessors,
+		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs, Predecessors: c.Predecessors,
 	}
 	for _, t := range c.Topics {
 		_, bytes := t.Size()

@@ -62,7 +62,7 @@ func (l *loader) load(ctx context.Context) (err error) {
 	}
 	l.pending.Committed = true // There is no earlier append to wait for.
 
-	chain := archive.Chain(d.record.Chains[d.id.Partition])
+	chain := archive.ChainOf(protocol.ArchiveRecordChain(d.record.Chains[d.id.Partition]))
 	for {
 		err := l.appendChain(ctx, chain)
 		if err == nil {
@@ -218,7 +218,7 @@ func (l *loader) finish(ctx context.Context, chain archive.Chain) error {
 	if err := l.fillGap(ctx, record.Offset(chain.End), 0); err != nil {
 		return err
 	}
-	for _, marker := range replica.BuildAbortMarkers(l.log, d.epoch, d.restorer.archiver.Now()) {
+	for _, marker := range l.replica.BuildAbortMarkers(l.log, d.epoch, d.restorer.archiver.Now()) {
 		if err := l.append(ctx, marker); err != nil {
 			return err
 		}

@@ -32,11 +32,9 @@ type logObject struct {
 	pace func(bytes int)
 	// uploadMs is the timestamp of the blocks whose batches have none, in Unix ms.
 	uploadMs int64
-	// isGap means that the records are lost. The object then has a single empty block, and nothing is read from the log.
-	isGap bool
-	// followsOpenTransactions means that the previous object has transactions without an outcome.
-	followsOpenTransactions bool
-	// buffer holds the current block during put.
+	// openBefore has the transactions that are open at the object's first offset.
+	openBefore []archive.Transaction
+	// buffer holds the current block during plan and put.
 	buffer *[]byte
 }
 
@@ -66,50 +64,44 @@ func (o *logObject) addBlock(b archive.Block) {
 
 // plan divides the log into blocks until the object is full or has reached o.until. It sets the index, End and Size.
 func (o *logObject) plan() error {
-	if o.isGap {
-		o.addBlock(o.newBlock(o.until, 0))
-	}
+	o.buffer = blockBuffers.Get()
+	defer blockBuffers.Put(o.buffer)
+	transactions := archive.NewTransactionTracker(o.openBefore)
 	for o.End < int64(o.until) && o.Size < objectBytes {
-		f, err := o.log.Read(nil, record.Offset(o.End), blockBytes, o.until, atLeastOneBatch)
-		if err != nil {
-			return err
+		if err := o.planBlock(transactions); err != nil {
+			return newLogReadError(err)
 		}
-		f.Records.Unpin()
-		o.addBlock(o.newBlock(f.Next, f.Bytes))
-		o.pace(f.Bytes / planDivisor)
 	}
-	if err := o.listTransactions(); err != nil {
-		return err
-	}
+	o.index.Aborted, o.index.Open = transactions.Results()
 	o.index.LastEpoch = int32(o.log.EpochFor(record.Offset(o.End - 1)))
 	o.Size += o.index.Size()
 	return nil
 }
 
-// listTransactions sets the open and the aborted transactions in the index. It reads the open ones first. In the other
-// order, a transaction that is aborted between the two reads would be in neither list, and so would count as committed.
-func (o *logObject) listTransactions() error {
-	if first, isOpen := o.log.FirstUnstable(); isOpen && int64(first) < o.End {
-		for _, p := range o.log.Producers() {
-			if p.TxnStart >= 0 && int64(p.TxnStart) < o.End {
-				o.index.Open = append(o.index.Open, archive.Transaction{ProducerID: int64(p.ID), First: int64(p.TxnStart)})
-			}
+// planBlock adds the next block. It copies the block's batches only if they may belong to transactions.
+func (o *logObject) planBlock(transactions *archive.TransactionTracker) error {
+	first := record.Offset(o.End)
+	f, err := o.log.Read(nil, first, blockBytes, o.until, atLeastOneBatch)
+	if err != nil {
+		return err
+	}
+	f.Records.Unpin()
+	block := o.newBlock(f.Next, f.Bytes)
+	if o.log.MayHaveTransactions(first, f.Next) {
+		data, next, err := o.log.ReadBytes((*o.buffer)[:archive.BlockHeaderSize], first, blockBytes, o.until, atLeastOneBatch)
+		*o.buffer = data
+		if err != nil {
+			return err
 		}
+		batches := data[archive.BlockHeaderSize:]
+		if err := transactions.Track(batches); err != nil {
+			return err
+		}
+		block = o.newBlock(next, len(batches))
 	}
-	if o.isGap {
-		return nil
-	}
-	// AbortedTxnsOfRead is cheaper, because it skips a range without transactional records. But if the previous object has open
-	// transactions, this object must record how those transactions ended, even if it has none of their records.
-	list := o.log.AbortedTxnsOfRead
-	if o.followsOpenTransactions {
-		list = o.log.AbortedTxns
-	}
-	aborted, err := list(record.Offset(o.First), record.Offset(o.End))
-	for _, t := range aborted {
-		o.index.Aborted = append(o.index.Aborted, archive.Transaction{ProducerID: int64(t.ProducerID), First: int64(t.FirstOffset), Last: int64(t.LastOffset)})
-	}
-	return err
+	o.addBlock(block)
+	o.pace(int(block.Size) / planDivisor)
+	return nil
 }
 
 var blockBuffers = pool.NewPool(func() *[]byte { return new(make([]byte, archive.BlockHeaderSize)) }, func(b *[]byte) { clear(*b) })
@@ -133,12 +125,9 @@ func (o *logObject) readPart(i, costDivisor int) ([]byte, error) {
 	}
 	o.pace(int(planned.Size) / costDivisor)
 
-	data := (*o.buffer)[:archive.BlockHeaderSize]
-	if !o.isGap {
-		var err error
-		if data, err = o.readBatches(data, record.Offset(first), planned); err != nil {
-			return nil, err
-		}
+	data, err := o.readBatches((*o.buffer)[:archive.BlockHeaderSize], record.Offset(first), planned)
+	if err != nil {
+		return nil, err
 	}
 	o.index.ChainMaxTimestamp = max(o.index.ChainMaxTimestamp, planned.MaxTimestamp)
 	o.SealBlock(data, first, planned.Next)

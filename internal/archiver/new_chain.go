@@ -32,6 +32,8 @@ const (
 	reasonMissedPurge newChainReason = "compaction removed a tombstone or a transaction marker before its upload"
 	// reasonOutgrewLog bounds the backup of a compacted topic, because a chain keeps the values that compaction removes later.
 	reasonOutgrewLog newChainReason = "the backup has grown to twice the size of the compacted log"
+	// reasonErasedValues matters only to tiered storage. Its consumers read the chain, and must not see more than the log shows them.
+	reasonErasedValues newChainReason = "the topic is being tiered, and its backup may have values that compaction has removed"
 )
 
 // minExcessBytes is how much a chain must exceed twice the size of a compacted log for reasonOutgrewLog. It keeps a small log from
@@ -39,7 +41,7 @@ const (
 const minExcessBytes = 1 << 20
 
 // followLog prepares w.chain for the next upload. It either raises the chain's start to the log's start, or begins a new chain there.
-func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log) {
+func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log, wantsTier bool) {
 	// The epoch is read before the start. The log forgets the epochs below its start, so in the other order a concurrent deletion
 	// would appear to be a divergence.
 	epochAtChainEnd := log.EpochFor(record.Offset(w.chain.End - 1))
@@ -50,6 +52,11 @@ func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log) {
 
 	committed := findProgress(img, w.id)
 	reason := w.decideNewChain(committed, log, logStart, epochAtChainEnd)
+	isCompacted := log.Config().Compact
+	w.hasFinalValues = w.hasFinalValues && !isCompacted
+	if reason == keepChain && wantsTier && !isCompacted && w.mayHaveErasedValues(log) {
+		reason = reasonErasedValues
+	}
 	if reason == keepChain {
 		w.chain = w.chain.Trim(logStart)
 		return
@@ -59,6 +66,13 @@ func (w *chainWriter) followLog(img *metadata.Image, log *commitlog.Log) {
 	w.logNewChain(reason, number)
 	w.chain = archive.NewChain(number, logStart)
 	w.purgedBeforeChain = commitlog.Compaction(log).PurgedTo
+	w.hasFinalValues = !isCompacted
+}
+
+// mayHaveErasedValues reports whether compaction has removed records from the log that w.chain may have, or may still do so.
+func (w *chainWriter) mayHaveErasedValues(log *commitlog.Log) bool {
+	wasCompacted := !w.chain.IsEmpty() && commitlog.Compaction(log).CompactedTo > log.Start()
+	return log.Config().Compact || wasCompacted && !w.hasFinalValues
 }
 
 // decideNewChain returns the first reason for which w.chain must be replaced, or keepChain. epochAtChainEnd is the leader epoch that

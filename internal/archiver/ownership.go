@@ -50,10 +50,13 @@ func newStopError(cause string) error {
 
 var errOtherGeneration = newStopError("this cluster was restored from an offline backup, so the original cluster may still be writing to the online backup")
 
-// newOtherBucketError returns the error for a broker that does not find the checkpoints that the controller has written.
+var errOtherBucket = errors.New("lacks the controller's checkpoint")
+
+// newOtherBucketError returns the error for a broker that does not find the checkpoints that the controller has written. The error
+// matches errOtherBucket.
 func (a *Archiver) newOtherBucketError() error {
-	return bucket.SettingsError{Err: fmt.Errorf("%s lacks the controller's checkpoint, so this broker uploads nothing: "+
-		"all nodes need the same %s, and a directory must be on a file system that all nodes share", a.URL, config.RemoteStorageURL.Name)}
+	return bucket.SettingsError{Err: fmt.Errorf("%s %w, so this broker uploads nothing: "+
+		"all nodes need the same %s, and a directory must be on a file system that all nodes share", a.URL, errOtherBucket, config.RemoteStorageURL.Name)}
 }
 
 // probe checks that this broker's bucket has the checkpoint with the given key, which a round has found in the controller's bucket. A

@@ -50,7 +50,7 @@ func beginLoading(topic metadata.TopicID, source archive.TopicVersion, req *requ
 		SourceTopicId: source.Topic.ID.UUID,
 	}
 	for _, p := range source.Topic.Partitions {
-		next.Chains = append(next.Chains, protocol.RestoreRecordChain(p.Chain))
+		next.Chains = append(next.Chains, protocol.RestoreRecordChain(p.Chain.Record()))
 	}
 	return next
 }

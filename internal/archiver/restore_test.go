@@ -179,7 +179,7 @@ func TestCheckpointCannotNameAnotherDirectory(t *testing.T) {
 		s.checkpoint()
 		var forged bytes.Buffer
 		w := gzip.NewWriter(&forged)
-		must(w.Write([]byte(`{"version": 2, "predecessors": ["../../private/records/id"]}`)))
+		must(w.Write([]byte(`{"version": 3, "predecessors": ["../../private/records/id"]}`)))
 		check(w.Close())
 		checkpoints := must(filepath.Glob(filepath.Join(s.dir, "checkpoints", "*", "*")))
 		check(os.WriteFile(slices.Max(checkpoints), forged.Bytes(), 0o600))

@@ -341,7 +341,7 @@ func decidePosition(img *metadata.Image, p *report) ([]metadata.Record, error) {
 	if !isInEpoch(img, p.id, record.LeaderEpoch(p.LeaderEpoch)) {
 		return nil, errOtherLeaderEpoch
 	}
-	next, err := findProgress(img, p.id).Advance(archive.Chain(p.Chain), newCommitPoint(img))
+	next, err := findProgress(img, p.id).Advance(archive.ChainOf(protocol.ArchiveRecordChain(p.Chain)), newCommitPoint(img))
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package archiver
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/remotelog"
 )
 
 type (
@@ -80,6 +80,23 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	return s
 }
 
+// describeWithLosses is describeBackup for the status and the metrics, in which the backup also fails while it lacks tiered records. The
+// health report has a cause of its own for that.
+func (a *Archiver) describeWithLosses(img *metadata.Image) status {
+	s := a.describeBackup(img)
+	var names []string
+	for r := range img.Archives() {
+		if archive.State(r.State) == archive.StateTieredBroken {
+			names = append(names, partitionName(img.TopicByID(r.TopicId).Name, r.Partition))
+		}
+	}
+	if len(names) > 0 && s.State != stateOff {
+		s.State = stateFailing
+		s.Problem = cmp.Or(s.Problem, fmt.Sprintf("the bucket lacks records of %s: see `jocko cluster health`", health.Abbreviate(names, maxListed)))
+	}
+	return s
+}
+
 // chooseState returns the state of a backup that is turned on. A problem that retries may end counts only once the backup is outdated.
 func (a *Archiver) chooseState(r *protocol.BackupRecord, isOutdated bool) string {
 	isIncomplete := r.Problem != ""
@@ -98,7 +115,7 @@ func (a *Archiver) chooseState(r *protocol.BackupRecord, isOutdated bool) string
 // Describe returns the status of the backup, of the restores in progress and of the named topics. It waits for a few seconds at most.
 func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.DescribeClusterResponseBackupStatus {
 	img := a.Store.Image()
-	s := a.describeBackup(img)
+	s := a.describeWithLosses(img)
 	in := a.inspectRestores(ctx, img)
 	for _, r := range listLoading(img) {
 		s.Restores = append(s.Restores, describeRestore(in, r))
@@ -206,14 +223,12 @@ func (a *Archiver) listUploadProblems() []string {
 	case levelErr != nil:
 		problems.Add("log.remote.storage.enable", protocol.Detail(levelErr))
 	}
+	a.repairer.addProblems(problems)
 	u := a.uploader
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for id, p := range u.uploads {
-		// An error with a Kafka code comes from the controller, the followers or the disk, which have their own faults in the report.
-		_, isReportedElsewhere := errors.AsType[protocol.Error](p.retry.err)
-		isPersistent := p.retry.err != nil && time.Since(p.retry.failingSince) > health.Patience
-		if isPersistent && !isReportedElsewhere && isOrWantsTiered(img, p.writer.replica) {
+		if p.retry.isPersistent() && isOrWantsTiered(img, p.writer.replica) {
 			problems.Add(partitionName(p.writer.replica.Topic, id.Partition), p.retry.err.Error())
 		}
 	}
@@ -221,31 +236,38 @@ func (a *Archiver) listUploadProblems() []string {
 	return lines[:min(len(lines), maxProblems)]
 }
 
-// listReadProblems returns why records of the tiered partitions that this broker leads cannot be read.
+// listReadProblems returns why records of the tiered partitions on this broker cannot be read.
 func (a *Archiver) listReadProblems() []string {
 	img := a.Store.Image()
 	problems := health.Findings{}
 	isReported := make(map[partitionID]bool)
-	leadsTiered := func(id partitionID) bool {
-		return img.Tier(id.TopicId, id.Partition) != nil && findPartition(img, id).Leader == a.Store.Self()
+	// The metadata has the known losses, including those that no consumer has reached.
+	for r := range img.Archives() {
+		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
+		if archive.State(r.State) != archive.StateTieredBroken || findPartition(img, id).Leader != a.Store.Self() {
+			continue
+		}
+		committed := archive.ProgressOf(*r)
+		if lost := committed.FindMissing(archive.Range{End: committed.Eviction.LeaderStart}); !lost.IsEmpty() {
+			isReported[id] = true
+			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition),
+				fmt.Sprintf("consumers stop at the evicted %s, whose object is missing; `jocko backup verify` names the object", lost))
+		}
 	}
 	for _, f := range a.Remote.Faults() {
 		id := partitionID{TopicId: f.Partition.ID.Topic, Partition: f.Partition.ID.Partition}
-		if leadsTiered(id) && f.Offset >= img.Tier(id.TopicId, id.Partition).Start { // The fault ends if its offset is deleted.
-			isReported[id] = true
+		if isFaultCurrent(img, f) && !isReported[id] {
 			problems.Add(partitionName(f.Partition.Topic, id.Partition), f.Err.Error())
-		}
-	}
-	// The collector also finds the losses that no consumer has reached.
-	for r := range img.Archives() {
-		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
-		if archive.State(r.State) == archive.StateTieredBroken && leadsTiered(id) && !isReported[id] {
-			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition),
-				"the bucket lacks an object, so consumers stop at its evicted records until you put it back; `jocko backup verify` names the object")
 		}
 	}
 	lines := problems.Lines()
 	return lines[:min(len(lines), maxProblems)]
+}
+
+// isFaultCurrent reports whether a fault's offset is still in a tiered chain.
+func isFaultCurrent(img *metadata.Image, f remotelog.Fault) bool {
+	chain := img.Tier(f.Partition.ID.Topic, f.Partition.ID.Partition)
+	return chain != nil && chain.Number == f.Partition.ID.Number && f.Offset >= chain.Start
 }
 
 // Collect emits the metrics of the backup and of restores. It does not block.
@@ -256,7 +278,7 @@ func (a *Archiver) Collect(emit metrics.Emit) {
 	if a.URL == "" {
 		return
 	}
-	s := a.describeBackup(a.Store.Image())
+	s := a.describeWithLosses(a.Store.Image())
 	failing := 0.0
 	if s.State == stateFailing {
 		failing = 1

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -28,13 +29,11 @@ func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round
 	// The log's start is read before the committed position. An eviction follows a commit, so in the other order a concurrent eviction
 	// would appear to be a gap between the chain and the log.
 	logStart := log.Start()
-	if !w.followCommitted().State.IsTiered() { // A delayed DisableTier has just been committed.
+	if !w.followCommitted().State.IsTiered() { // Tiering has just been disabled.
 		return nil
 	}
 	tierConfig := w.replica.TierConfig()
-	if tierConfig.WantsDiscard {
-		return w.disableTier(ctx, log)
-	}
+	stable := log.LastStable() // It is read before the high watermark, so the markers of its transactions are below that.
 	appendedBytes := log.AppendedBytes()
 	highWatermark, err := w.beginTurn(log, round)
 	if err != nil {
@@ -51,6 +50,11 @@ func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round
 	if wantsUpload && w.chain.End < int64(highWatermark) {
 		if err := w.extendTier(ctx, log, logStart, highWatermark); err != nil {
 			return err
+		}
+		if w.chain.End >= int64(highWatermark) {
+			if err := w.settleTransactions(stable); err != nil {
+				return err
+			}
 		}
 	}
 	w.correctBacklog(appendedBytes, highWatermark)
@@ -78,9 +82,20 @@ func (r *turnResult) isUploadDue(log *commitlog.Log, chain archive.Chain) bool {
 	case r.hasFullObject(log):
 		return true
 	}
-	// A transaction that was open at the last upload keeps a sealed segment on the disks, until another object records its outcome.
-	isHeldByTransaction := chain.StableEnd < sealedEnd
-	return isHeldByTransaction && time.Since(r.uploadedAt) > transactionWait
+	// A transaction that was open at the last upload keeps a sealed segment on the disks, until another object has its marker. That
+	// object is due once, when all transactions in the sealed segments have ended.
+	isHeldByTransaction := chain.StableEnd < sealedEnd && int64(r.uploadedStable) < sealedEnd
+	return isHeldByTransaction && int64(log.LastStable()) >= sealedEnd
+}
+
+// settleTransactions follows an upload that has reached the high watermark. stable is the log's last stable offset from before that
+// upload. If the chain still has an open transaction below it, the log has lost the marker, and eviction would stop there for ever.
+func (w *chainWriter) settleTransactions(stable record.Offset) error {
+	w.result.uploadedStable = stable
+	if w.chain.StableEnd >= int64(stable) {
+		return nil
+	}
+	return w.replica.AbortLostTransactions(w.epoch, int64(stable))
 }
 
 // followCommitted moves the writer to the partition's committed position, and returns the committed state.
@@ -95,7 +110,7 @@ func (w *chainWriter) followCommitted() archive.Progress {
 // the change was committed or has become obsolete, such as an object whose offsets DeleteRecords has just deleted.
 func (w *chainWriter) commitTier(ctx context.Context, change archive.TierChange) error {
 	a := w.uploader.archiver
-	if err := a.committer.commit(ctx, w, change); err != nil {
+	if err := a.committer.commit(ctx, w.leadership, change); err != nil {
 		return err
 	}
 	// The response does not say what the controller decided. But no change applies to its own result, so a change that would still
@@ -106,21 +121,6 @@ func (w *chainWriter) commitTier(ctx context.Context, change archive.TierChange)
 	if wouldStillApply || !w.isCurrent(img) {
 		return errChangeRejected
 	}
-	return nil
-}
-
-// disableTier ends tiering, which deletes the evicted records from the partition.
-func (w *chainWriter) disableTier(ctx context.Context, log *commitlog.Log) error {
-	// Clients are about to see the local log's start again. The log may still have records that were already deleted from the chain.
-	if err := log.SetStart(min(record.Offset(w.chain.Start), log.HighWatermark())); err != nil {
-		return fmt.Errorf("cannot raise the start of the local log, so the partition stays tiered: %w", err)
-	}
-	deletedOffsets := int64(log.Start()) - w.chain.Start
-	if err := w.commitTier(ctx, archive.DisableTier{Start: int64(log.Start())}); err != nil {
-		return err
-	}
-	w.replica.Wake()
-	w.uploader.archiver.Logger.Info("tiered storage disabled", "topic", w.replica.Topic, "partition", w.id.Partition, "deleted_offsets", deletedOffsets)
 	return nil
 }
 
@@ -146,8 +146,8 @@ func (w *chainWriter) extendTier(ctx context.Context, log *commitlog.Log, logSta
 		}
 		w.lastUpload = &link
 		w.result.coveredBytes += link.Bytes
-		w.result.uploadedAt = time.Now()
 	}
+	defer w.replica.Wake() // A consumer may be waiting for the markers in the object, or for the end of a gap.
 	return w.commitTier(ctx, archive.ExtendTier{Link: *w.lastUpload})
 }
 
@@ -159,28 +159,25 @@ func (w *chainWriter) prepareNext(ctx context.Context, log *commitlog.Log, logSt
 			"A new leader whose log has diverged quarantines that log", w.chain.End, w.chain.LastEpoch)
 	}
 	if int64(logStart) > w.chain.End {
-		return w.closeGap(ctx, log, logStart)
+		return w.closeGap(ctx, logStart)
 	}
-	o := w.newObject(ctx, log, until)
-	o.index.HasLostOutcomes = w.hasLostOutcomes(logStart)
-	if err := w.upload(ctx, o); err != nil {
+	o, err := w.uploadNext(ctx, log, until)
+	if err != nil {
 		return archive.Link{}, err
 	}
 	return o.link(), nil
 }
 
-// hasLostOutcomes reports whether the chain has records of open transactions that the log knows nothing about. A log never evicts an
-// open transaction, so this happens only if the log was lost and has restarted after the chain.
-func (w *chainWriter) hasLostOutcomes(logStart record.Offset) bool {
-	hasOpenTransactions := !w.chain.IsEmpty() && w.chain.StableEnd < w.chain.End
-	return hasOpenTransactions && int64(logStart) >= w.chain.End
-}
-
 // closeGap returns the next object for a chain that ends before the log starts. Such a gap appears if the metadata was recovered from
 // an older copy, or if files of the log were deleted. The bucket may still have the records, in objects whose commit is unknown. If it
 // does not, they are lost, and an object without records lets consumers move past their offsets.
-func (w *chainWriter) closeGap(ctx context.Context, log *commitlog.Log, logStart record.Offset) (archive.Link, error) {
-	link, isFound, err := w.findUncommitted(ctx)
+func (w *chainWriter) closeGap(ctx context.Context, logStart record.Offset) (archive.Link, error) {
+	a := w.uploader.archiver
+	store, err := a.OwnBucket()
+	if err != nil {
+		return archive.Link{}, err
+	}
+	link, isFound, err := w.findUncommitted(ctx, store)
 	if err != nil {
 		return archive.Link{}, fmt.Errorf("the local log lacks %d offsets from %d on, and uploads wait until the bucket can be searched for them: %w",
 			int64(logStart)-w.chain.End, w.chain.End, err)
@@ -189,23 +186,16 @@ func (w *chainWriter) closeGap(ctx context.Context, log *commitlog.Log, logStart
 		return link, nil
 	}
 
-	o := w.newObject(ctx, log, logStart)
-	o.isGap = true
-	o.index.HasLostOutcomes = w.hasLostOutcomes(logStart)
-	if err := w.upload(ctx, o); err != nil {
+	if link, err = archive.WriteGap(ctx, store, w.chainID(), w.chain, int64(logStart), a.newNonce()); err != nil {
 		return archive.Link{}, err
 	}
-	w.uploader.archiver.Logger.Error("records were lost before their upload; tiered storage continues after them",
-		"topic", w.replica.Topic, "partition", w.id.Partition, "from", o.First, "to", o.End)
-	return o.link(), nil
+	a.Logger.Error("records were lost before their upload; tiered storage continues after them",
+		"topic", w.replica.Topic, "partition", w.id.Partition, "from", link.First, "to", link.End)
+	return link, nil
 }
 
 // findUncommitted searches the bucket for an object that follows the committed chain.
-func (w *chainWriter) findUncommitted(ctx context.Context) (_ archive.Link, isFound bool, _ error) {
-	store, err := w.uploader.archiver.OwnBucket()
-	if err != nil {
-		return archive.Link{}, false, err
-	}
+func (w *chainWriter) findUncommitted(ctx context.Context, store bucket.Store) (_ archive.Link, isFound bool, _ error) {
 	remote := w.replica.Remote()
 	if remote == nil {
 		return archive.Link{}, false, errChangeRejected

@@ -18,7 +18,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -338,16 +343,15 @@ func TestUncleanLeaderContinuesAfterTheBucket(t *testing.T) {
 		stale.Start()
 		time.Sleep(6 * interval)
 
-		s.produce("t", "c")
-		s.expect(s.read("t"), "[0:a 1:b 3:c]")
+		s.produce("t", "c") // Offset 3 is the marker that aborts the open transaction.
+		s.expect(s.read("t"), "[0:a 1:b 4:c]")
 		leader.Start()
-		// If the old leader keeps a part of its log, it still knows the transaction, which then holds consumers back.
 		check(open.EndTransaction(s.t.Context(), kgo.TryAbort))
 		s.connect()
 		s.checkpoint()
 		time.Sleep(3 * interval)
 		stale.Stop()
-		s.expect(s.read("t"), "[0:a 1:b 3:c]")
+		s.expect(s.read("t"), "[0:a 1:b 4:c]")
 	}, fastRetention)
 }
 
@@ -599,4 +603,176 @@ func TestDefaultsDeleteNoTieredRecords(t *testing.T) {
 		}
 		s.expect(s.read("t"), "[0:a 1:a 2:a 3:a]")
 	}, fastRetention)
+}
+
+func TestCompactedValuesDoNotReturn(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.CreateTopic("t", 1, jockotest.TopicConfig("cleanup.policy", "compact"), jockotest.TopicConfig("segment.ms", "1000"),
+			jockotest.TopicConfig("min.cleanable.dirty.ratio", "0.01"))
+		s.upload("t", "key=old", "key=new", "other=1", "last=1")
+		time.Sleep(time.Minute)
+		const want = "[1:key 2:other 3:last]"
+		s.expect(s.read("t"), want)
+		s.expect(s.tryConfigure("t", "cleanup.policy=delete", "remote.storage.enable=true"), "")
+		s.evictAll("t")
+		s.expect(s.read("t"), want)
+	}, fastRetention)
+}
+
+func TestTieringAgainUploadsIntoTheNewChain(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t", keepsLocal, jockotest.TopicConfig("backup.enable", "false"))
+		s.upload("t", "a")
+		s.expect(s.tryConfigure("t", "remote.storage.enable=false", "remote.log.delete.on.disable=true"), "")
+		time.Sleep(3 * interval)
+		s.configure("t", "remote.storage.enable", "true")
+		s.produce("t", "b")
+		s.evictAll("t")
+		s.expect(s.read("t"), "[0:a 1:b]")
+	}, fastRetention)
+}
+
+// The follower has evicted more than the leader, and is down when tiering ends.
+func TestStartAfterDisablingSurvivesAnElection(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		s.createTiered("t", keepsLocal, jockotest.ReplicationFactor(2), jockotest.TopicConfig("min.insync.replicas", "1"))
+		leader, follower := s.listReplicas("t")
+		s.upload("t", "a")
+		change := []kadm.AlterConfig{{Name: "log.local.retention.ms", Value: new("1000")}}
+		check(must(s.adm.AlterTopicConfigs(s.t.Context(), []kadm.AlterConfig{{Name: "local.retention.ms", Op: kadm.DeleteConfig}}, "t"))[0].Err)
+		check(must(s.adm.AlterBrokerConfigs(s.t.Context(), change, int32(slices.Index(s.Brokers, follower)+1)))[0].Err)
+		time.Sleep(interval)
+		s.expect(s.lookUp("t", earliestLocal), "0")
+		follower.Stop()
+		leader.Stop()
+		leader.Start()
+		s.connect()
+		time.Sleep(interval)
+		s.produce("t", "b")
+		s.expect(s.tryConfigure("t", "remote.storage.enable=false", "remote.log.delete.on.disable=true"), "")
+		time.Sleep(interval)
+		s.expect(s.read("t"), "[1:b]")
+
+		follower.Start()
+		time.Sleep(3 * interval)
+		leader.Stop()
+		s.expect(s.read("t"), "[1:b]")
+	}, fastRetention)
+}
+
+func TestFollowerServesEvictedRecords(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		s.createTiered("t")
+		s.spill("t", "a")
+		topic := must(s.adm.ListTopics(s.t.Context(), "t"))["t"]
+		for _, id := range topic.Partitions[0].Replicas {
+			req := kmsg.NewPtrFetchRequest()
+			partition := kmsg.NewFetchRequestTopicPartition()
+			partition.PartitionMaxBytes = 1
+			req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+			resp := must(req.RequestWith(s.t.Context(), s.wire.Broker(int(id))))
+			s.expect(len(resp.Topics[0].Partitions[0].RecordBatches) > 0, "true")
+		}
+	}, fastRetention)
+}
+
+func TestExpiredRecordsLeaveTheDiskDuringAnOutage(t *testing.T) {
+	for name, value := range map[string]string{"retention.ms": "30000", "retention.bytes": "50"} {
+		withSite(t, 1, func(s *site) {
+			s.createTiered("t", jockotest.TopicConfig("segment.ms", "1000"))
+			s.spill("t", "a")
+			s.duringOutage(func() {
+				s.produce("t", "b")
+				time.Sleep(20 * time.Second)
+				s.produce("t", "c")
+				s.expect(s.tryConfigure("t", name+"="+value), "")
+				time.Sleep(15 * time.Second)
+				s.expect(s.lookUp("t", earliestLocal), "2")
+				s.expect(s.read("t"), "[2:c]")
+				s.configure("t", name, "-1")
+			})
+			time.Sleep(4 * interval)
+			s.spill("t", "d")
+			s.expect(s.read("t"), "[2:c 3:d]")
+		}, fastRetention)
+	}
+}
+
+func TestSizeLimitHoldsAfterSmallRecordsAreDeleted(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t")
+		s.spill("t", strings.Repeat("x ", 10_000))
+		s.fill("t", 200, time.Minute)
+		time.Sleep(interval)
+		s.trim("t", 10_000)
+		s.configure("t", "retention.bytes", "500000")
+		time.Sleep(interval)
+		kept := s.lookUp("t", latest) - s.lookUp("t", earliest)
+		s.expect(50 <= kept && kept < 80, "true") // The records have 10 kB, and a block has up to 26.
+	}, fastRetention)
+}
+
+func TestPredecessorIsReleasedWhenNothingNeedsIt(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		readNewest := func() *archive.Checkpoint {
+			store := must(bucket.Open(fileURL(s.dir), bucket.Options{FS: vfs.OS()}))
+			return must(must(archive.ChooseBackup(must(archive.ListBackups(s.t.Context(), store)), s.status().BackupId)).Read(s.t.Context(), 0, 0))
+		}
+		s.createTiered("t")
+		s.spill("t", "a")
+		previous := s.status().BackupId
+		s.do(change{Action: protocol.BackupReset})
+		s.spill("t", "b")
+		time.Sleep(10 * interval)
+		s.trim("t", 1)
+		time.Sleep(3 * interval) // The retained checkpoints still have the first record.
+		s.expect(readNewest().Predecessors, "["+previous+"]")
+
+		time.Sleep(6 * interval)
+		s.expect(readNewest().Predecessors, "[]")
+		s.expect(readNewest().FormerPredecessors, "["+previous+"]")
+		check(os.RemoveAll(filepath.Join(s.dir, "records", previous)))
+		s.expect(s.read("t"), "[1:b]")
+	}, fastRetention, jockotest.Config("backup.retention.ms", "50000"))
+}
+
+// A request to the bucket would fail during the outage.
+func TestMonitoringAndLocalLookupsNeedNoBucket(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t", jockotest.TopicConfig("local.retention.ms", "100000"), jockotest.TopicConfig("segment.ms", "1000"))
+		began := time.Now().UnixMilli()
+		for _, key := range strings.Fields("a b c d") {
+			s.produce("t", key)
+			time.Sleep(40 * time.Second)
+		}
+		s.expect(s.lookUp("t", earliestLocal), "2")
+		s.Stop()
+		s.Start()
+		s.connect()
+		s.duringOutage(func() {
+			s.expect(s.lookUp("t", began+50_000), "2")
+			s.expect(s.lookUp("t", newest), "3")
+			for at, want := range map[int64]string{0: "0", began + 50_000: "2"} {
+				listed := must(client.EstimateLeaderOffsets(s.t.Context(), client.Wrap(s.wire), []health.PartitionID{{Topic: "t"}}, client.At(at)))
+				check(listed.Error())
+				s.expect(listed["t"][0].Offset, want)
+			}
+		})
+	}, fastRetention)
+}
+
+func TestOpenTransactionCausesNoExtraObjects(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t", keepsLocal, jockotest.TopicConfig("segment.ms", "30000"))
+		time.Sleep(interval)
+		producer := s.beginTransaction("t", "first")
+		for range 45 {
+			time.Sleep(time.Second)
+			s.send(producer, "t", "next")
+		}
+		s.expect(len(s.listObjects()), "1")
+		check(producer.EndTransaction(s.t.Context(), kgo.TryCommit))
+		time.Sleep(interval)
+		s.expect(len(s.listObjects()), "2") // The marker lets the sealed segment go.
+	}, fastRetention, jockotest.Config("backup.interval.ms", "3600000"))
 }

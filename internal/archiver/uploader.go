@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -52,11 +53,16 @@ type uploader struct {
 	objectCount   atomic.Int64
 	uploadedBytes atomic.Int64
 
+	// upkeeps counts the goroutines of upkeep.go.
+	upkeeps sync.WaitGroup
+
 	// mu guards the following fields, and the fields of every upload. It is never held while waiting for the bucket.
 	mu      sync.Mutex
 	uploads map[partitionID]*upload
 	// queue has the uploads that wait for a turn, oldest first.
 	queue []*upload
+	// isReportingEvictions is set while reportFollowerEvictionsLocked waits for the controller.
+	isReportingEvictions bool
 }
 
 // An upload is what the uploader knows about one partition during one leader epoch. It is guarded by uploader.mu.
@@ -71,8 +77,7 @@ type upload struct {
 
 	// isScheduled is set while a turn is queued or running. It ensures that only one goroutine at a time uses the writer.
 	isScheduled bool
-	// isTrimming is set while submitRequestedTrimLocked waits for the controller.
-	isTrimming bool
+	upkeep      upkeepState
 	// scannedBytes is commitlog.Log.AppendedBytes at the last scan, if wasScanned is set. The pacer needs the rate of appends.
 	scannedBytes int64
 	wasScanned   bool
@@ -113,6 +118,13 @@ func (r *uploadRetry) recordPostponement() {
 
 // endBackoff allows a turn at once. It keeps failingSince, because nothing has succeeded yet.
 func (r *uploadRetry) endBackoff() { *r = uploadRetry{failingSince: r.failingSince} }
+
+// isPersistent reports whether the failures belong in the health report. An error with a Kafka code does not. It comes from the
+// controller, the followers or the disk, which have their own faults there.
+func (r *uploadRetry) isPersistent() bool {
+	_, isReportedElsewhere := errors.AsType[protocol.Error](r.err)
+	return r.err != nil && !isReportedElsewhere && time.Since(r.failingSince) > health.Patience
+}
 
 func (r *uploadRetry) allowsTurn() bool { return time.Now().After(r.notBefore) }
 
@@ -169,7 +181,7 @@ func (u *uploader) request(id partitionID, requested roundRequest) protocol.Uplo
 		u.scheduleLocked(p)
 	}
 	return protocol.UploadPartitionsResponsePartition{
-		LeaderEpoch: int32(p.writer.epoch), Chain: protocol.UploadPartitionsResponseChain(p.lastTurn.restorable),
+		LeaderEpoch: int32(p.writer.epoch), Chain: protocol.UploadPartitionsResponseChain(p.lastTurn.restorable.Record()),
 		IsComplete: isComplete, Problem: describeError(p.retry.err),
 	}
 }
@@ -201,7 +213,7 @@ func (u *uploader) findOrCreateLocked(id partitionID) (*upload, error) {
 
 	committed := findProgress(img, id).Chain
 	w := &chainWriter{
-		uploader: u, backup: img.Backup().Id, id: id, epoch: partition.LeaderEpoch, replica: local,
+		uploader: u, leadership: leadership{img.Backup().Id, id, partition.LeaderEpoch}, replica: local,
 		chain: committed, result: turnResult{restorable: committed},
 	}
 	u.uploads[id] = &upload{writer: w, lastTurn: w.result}
@@ -278,17 +290,19 @@ func (u *uploader) watch(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		timing.Sleep(ctx, scanPeriod)
-		u.pacer.recordAppends(u.scan(), scanPeriod)
+		u.pacer.recordAppends(u.scan(ctx), scanPeriod)
 	}
+	u.upkeeps.Wait()
 }
 
 // scan schedules the turns that do not wait for a round, and forgets the uploads whose epoch has ended. It returns the bytes that were
 // appended to the partitions since the last scan.
-func (u *uploader) scan() (appendedBytes int64) {
+func (u *uploader) scan(ctx context.Context) (appendedBytes int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	img := u.archiver.Store.Image()
 	u.addTieredLocked(img)
+	u.reportFollowerEvictionsLocked(ctx, img)
 	for id, p := range u.uploads {
 		if !p.writer.isCurrent(img) {
 			delete(u.uploads, id)
@@ -299,7 +313,7 @@ func (u *uploader) scan() (appendedBytes int64) {
 		if isTierTurnDue || p.canUploadBeforeRound(img) {
 			u.scheduleLocked(p)
 		}
-		u.submitRequestedTrimLocked(img, p)
+		u.startUpkeepLocked(ctx, img, p)
 	}
 	return appendedBytes
 }
@@ -356,31 +370,10 @@ func (p *upload) needsTierTurn(img *metadata.Image) bool {
 		return false
 	case chain == nil: // The turn would enable tiering.
 		return tierConfig.WantsTier
-	case tierConfig.WantsDiscard: // The turn disables tiering.
-		return true
 	case p.retry.err != nil: // The turn repeats a failed one.
 		return true
 	case time.Now().After(p.lastTurn.retentionDueAt): // The turn enforces retention.
 		return true
 	}
-	return p.lastTurn.isUploadDue(log, archive.Chain(*chain))
-}
-
-// submitRequestedTrimLocked has the controller commit the log start offset that DeleteRecords, a mirror or a restore has requested for a
-// tiered partition. It bypasses the turns, because a turn can wait for the bucket, and a deletion must work while the bucket is down.
-func (u *uploader) submitRequestedTrimLocked(img *metadata.Image, p *upload) {
-	w := p.writer
-	start := int64(w.replica.RequestedStart(w.epoch))
-	chain := img.Tier(w.id.TopicId, w.id.Partition)
-	isTrimDue := chain != nil && start > chain.Start
-	if !isTrimDue || p.isTrimming {
-		return
-	}
-	p.isTrimming = true
-	u.archiver.committer.submit(w, archive.TrimTier{Start: start}, func(error) { // After an error, the next scan submits the trim again.
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		p.isTrimming = false
-		w.replica.Wake()
-	})
+	return p.lastTurn.isUploadDue(log, archive.ChainOf(*chain))
 }

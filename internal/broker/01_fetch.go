@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/remotelog"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/tenant"
@@ -63,6 +64,7 @@ type fetch struct {
 	candidates []*fetchPartition
 	results    []fetchResult
 	near       replica.ClientLocation // the client's location, for replica selection
+	downloads  remotelog.Allowance    // what the current poll may still request from tiered storage
 	finish     server.Finish          // cached method value of respond
 }
 
@@ -445,7 +447,11 @@ func (f *fetch) read() (enough bool) {
 	if f.overQuota {
 		budget = 0
 	}
-	var total int64
+	var total, requestedBytes int64
+	for _, p := range f.candidates {
+		requestedBytes += int64(p.read.MaxBytes)
+	}
+	f.downloads = remotelog.NewAllowance(budget, len(f.candidates) == 1 || requestedBytes <= int64(budget))
 	f.awaitsRemote = false
 	enough = f.overQuota || len(f.candidates) == 0 && f.session.partitions == 0
 	for i, p := range f.candidates {
@@ -455,6 +461,7 @@ func (f *fetch) read() (enough bool) {
 		params.ReadCommitted = f.request.IsolationLevel == 1
 		params.AllowFollower, params.Client = f.rq.Version() >= 11, near
 		params.SkipCache = skipCache
+		params.Downloads = &f.downloads
 		params.MinOne = total == 0 && !f.overQuota
 		params.MaxBytes = max(min(params.MaxBytes, budget), 0)
 		part, err := f.find(p)

@@ -29,6 +29,7 @@ import (
 //     request's version lacks fails with UNSUPPORTED_VERSION.
 //   - A Jocko-specific tagged field requests the age of the records at given offsets, for lag in seconds. Like a lookup
 //     by timestamp, it reveals only timestamps.
+//   - Another requests an estimate wherever a lookup by timestamp would need tiered storage, so that monitoring costs nothing there.
 //
 // v2 isolation level. v4 leader epochs. v5 OFFSET_NOT_AVAILABLE (KIP-207). v6 flexible. v7 -3 (KIP-734). v8 -4
 // (KIP-405). v9 -5 (KIP-1005). v10 timeout.ms (KIP-1075). v11 -6 (KIP-1023).
@@ -145,9 +146,12 @@ func (b *Broker) listLocalOffset(rq *Request, m *protocol.ListOffsetsRequest, pa
 func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, part *replica.Partition, p *offsetQuery, out *offsetResult) (err error) {
 	var found replica.OffsetAt
 	epoch := record.LeaderEpoch(p.CurrentLeaderEpoch)
-	if m.ReplicaId == debuggingReplica {
+	switch {
+	case m.ReplicaId == debuggingReplica:
 		found, err = part.ListOffsetUncommitted(p.Timestamp, epoch)
-	} else {
+	case m.EstimateEvicted:
+		found, err = part.EstimateOffset(p.Timestamp, epoch, m.IsolationLevel == 1)
+	default:
 		found, err = part.ListOffset(p.Timestamp, epoch, m.IsolationLevel == 1)
 	}
 	if err != nil || !found.Found {

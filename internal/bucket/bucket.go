@@ -43,6 +43,16 @@ type Entry struct {
 // ErrNotFound means that an object does not exist.
 var ErrNotFound = errors.New("the object is missing")
 
+// IsGone reports whether an error of a Store means that the bucket or its directory does not exist.
+func IsGone(err error) bool {
+	_, isGone := errors.AsType[goneError](err)
+	return isGone
+}
+
+type goneError struct{ error }
+
+func (e goneError) Unwrap() error { return e.error }
+
 // NewTimeoutError returns the error for a request that the bucket has not served in time. A Store returns the cause of a context
 // that ends, so a caller can pass this error to context.WithTimeoutCause.
 func NewTimeoutError(timeout time.Duration) error {

@@ -40,6 +40,9 @@ func (d *dirStore) path(key string) string { return filepath.Join(d.root, filepa
 
 func (d *dirStore) checkRoot() error {
 	_, err := d.fs.Stat(d.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return goneError{err}
+	}
 	return err
 }
 

@@ -126,7 +126,10 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 	if resp.StatusCode/100 == 4 {
 		s.credentials.Expire() // their file may have changed
 	}
-	if resp.StatusCode == http.StatusForbidden || resp.Code == minio.NoSuchBucket {
+	if resp.Code == minio.NoSuchBucket {
+		return SettingsError{goneError{err}}
+	}
+	if resp.StatusCode == http.StatusForbidden {
 		return SettingsError{err}
 	}
 	return err

@@ -19,9 +19,18 @@ func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 // AbortedTxnsOfRead is AbortedTxns for a range that a read has just returned. If that had no transactional batches, the
 // result cannot affect a consumer, so no segment is scanned. It fails like AbortedTxns.
 func (l *Log) AbortedTxnsOfRead(from, to record.Offset) ([]AbortedTxn, error) {
+	return l.lookUpAborted(from, to, l.MayHaveTransactions(from, to))
+}
+
+// MayHaveTransactions reports false if a range that a read has just returned has neither transactional batches nor markers. It does
+// not access any file.
+func (l *Log) MayHaveTransactions(from, to record.Offset) bool {
 	segments := l.segmentsSnapshot()
-	read := segments[max(segments.floor(from), 0) : segments.floor(max(from, to-1))+1]
-	return l.lookUpAborted(from, to, slices.ContainsFunc(read, func(s *segment) bool { return s.transactional.Load() }))
+	if from < segments[0].base { // The segment was removed after the read.
+		return true
+	}
+	read := segments[segments.floor(from) : segments.floor(max(from, to-1))+1]
+	return slices.ContainsFunc(read, func(s *segment) bool { return s.transactional.Load() })
 }
 
 func (l *Log) lookUpAborted(from, to record.Offset, verify bool) ([]AbortedTxn, error) {

@@ -109,6 +109,9 @@ func (s *cleanFilter) recordRemovalsFlushLocked() error {
 	if l.truncations.Load() != s.truncations { // the key map may refer to truncated records
 		return errSegmentsChanged
 	}
+	if !l.Config().Compact { // The policy has changed during the pass. Tiered storage may already be uploading the log as it is.
+		return errSegmentsChanged
+	}
 	state := Compaction(l)
 	if to := s.keys.latest + 1; to > state.CompactedTo {
 		state.CompactedTo, state.Epoch = to, l.EpochFor(to-1)

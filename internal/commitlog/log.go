@@ -54,6 +54,8 @@ type Log struct {
 
 	lostPrefix *LostPrefix // see Log.LostPrefix
 
+	removed TimestampBound // covers the segments that retention has removed since the log was opened
+
 	verifications uint64 // number of transaction verifications started
 
 	// Written under mu, read without.
@@ -314,6 +316,15 @@ func (l *Log) FirstUnstable() (first record.Offset, open bool) {
 	defer l.mu.Unlock()
 	first, open = l.producers.firstUnstable()
 	return max(first, l.Start()), open
+}
+
+// LastStable returns the last stable offset, below which every transaction has a committed marker.
+func (l *Log) LastStable() record.Offset {
+	highWatermark := l.HighWatermark() // It is read first, so that a transaction that begins meanwhile is above it.
+	if first, isOpen := l.FirstUnstable(); isOpen {
+		return min(first, highWatermark)
+	}
+	return highWatermark
 }
 
 // Producers returns the log's idempotent and transactional producers, sorted by ID.

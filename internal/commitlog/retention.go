@@ -135,8 +135,8 @@ func (l *Log) mayHaveDeletableSegments(limits retentionLimits) bool {
 		limits.age >= 0 && l.env.nowMs()-s.largestTimestamp() > limits.age.Milliseconds()
 }
 
-// expireSegments advances the log start offset past the segments that exceed the limits.
-func (l *Log) expireSegments(limits retentionLimits) error {
+// loadTimestamps ensures that the segments from the log start offset on know their largest timestamps.
+func (l *Log) loadTimestamps() error {
 	segments := l.segmentsSnapshot()
 	for _, s := range segments[max(segments.floor(l.Start()), 0):] {
 		if l.loadIndexedTimestamp(s) {
@@ -145,6 +145,14 @@ func (l *Log) expireSegments(limits retentionLimits) error {
 		if _, err := l.maxTimestampOf(s); err != nil {
 			return l.readError(err)
 		}
+	}
+	return nil
+}
+
+// expireSegments advances the log start offset past the segments that exceed the limits.
+func (l *Log) expireSegments(limits retentionLimits) error {
+	if err := l.loadTimestamps(); err != nil {
+		return err
 	}
 	l.mu.Lock()
 	advanced := false
@@ -319,6 +327,7 @@ func (l *Log) dropSegments(n int) error {
 		return err
 	}
 	l.mu.Lock()
+	l.removed = l.extendRemovedLocked(n)
 	l.setSegmentsLocked(slices.Clone(l.segments[n:]))
 	if int64(first) > l.recoveryPoint.Load() {
 		l.recoveryPoint.Store(int64(first))

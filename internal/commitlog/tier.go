@@ -85,5 +85,65 @@ func (l *Log) EvictMissingPrefix() error {
 	return err
 }
 
+// A TimestampBound says that no record from the offset From up to the offset To has a timestamp above Max, in Unix ms.
+type TimestampBound struct {
+	From, To record.Offset
+	Max      int64
+}
+
+// extendRemovedLocked returns l.removed as it will be when the n oldest segments are removed too.
+func (l *Log) extendRemovedLocked(n int) TimestampBound {
+	b := l.removed
+	if base := l.segments[0].base; b.To != base { // The log was opened, or has restarted, at this offset.
+		b = TimestampBound{From: base, To: base}
+	}
+	for i, s := range l.segments[:n] {
+		b.To = l.segmentEndLocked(i)
+		switch hasTimestamp := s.loaded || s.maxTimestamp >= 0; {
+		case s.missing, s.incomplete, !hasTimestamp && s.size > 0:
+			b = TimestampBound{From: b.To, To: b.To}
+		case s.size > 0:
+			b.Max = max(b.Max, s.largestTimestamp())
+		}
+	}
+	return b
+}
+
+// BoundEvictedTimestamps returns a bound whose To is the log start offset. The log knows only the timestamps of the records that it has
+// had since it was opened, so From is usually above 0. The first call for a segment may read its time index.
+func (l *Log) BoundEvictedTimestamps() TimestampBound {
+	for _, s := range l.segmentsSnapshot() {
+		if s.base < l.Start() {
+			_, _ = l.maxTimestampOf(s) // After an error, the bound excludes the segment.
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	start := l.Start()
+	b := l.extendRemovedLocked(l.segments.floor(start-1) + 1) // This includes a segment that is evicted in part.
+	return TimestampBound{From: min(b.From, start), To: start, Max: b.Max}
+}
+
+// FindExpired returns the log start offsets that retention.bytes and retention.ms would give the log if it were not tiered. A result is
+// 0 if its limit is Unlimited or removes no segment. FindExpired changes nothing. It fails like EnforceRetention if it cannot read the timestamps of a segment.
+func (l *Log) FindExpired(bytes int64, age time.Duration) (bySize, byAge record.Offset, _ error) {
+	if err := l.loadTimestamps(); err != nil {
+		return 0, 0, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.checkAppendLocked(); err != nil {
+		return 0, 0, err
+	}
+	evicted := l.countExpiredLocked(0, l.belowStart())
+	findEnd := func(expired expiry) record.Offset {
+		if n := l.countExpiredLocked(evicted, expired); n > evicted {
+			return l.segmentEndLocked(n - 1)
+		}
+		return 0
+	}
+	return findEnd(l.exceedsRetentionBytesLocked(l.segments[evicted:], bytes)), findEnd(l.exceedsRetentionAgeLocked(age)), nil
+}
+
 // SealedEnd returns the base offset of the active segment. It does not block.
 func (l *Log) SealedEnd() record.Offset { return record.Offset(l.activeBase.Load()) }

@@ -105,7 +105,9 @@ func (b *builder) archive(r *protocol.ArchiveRecord) error {
 	for len(all) <= int(r.Partition) {
 		all = append(all, nil)
 	}
-	all[r.Partition] = new(*r)
+	kept := *r
+	kept.Chain.Open, kept.Missing = append([]byte(nil), r.Chain.Open...), append([]byte(nil), r.Missing...) // They alias the decoder's buffer.
+	all[r.Partition] = &kept
 	b.image.mayTier = b.image.mayTier || isTiered(r)
 	b.image.archives = b.image.archives.Set(r.TopicId, all)
 	return nil

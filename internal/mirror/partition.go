@@ -333,7 +333,7 @@ func (p *partition) fillGap(to record.Offset, timestamp int64, now time.Time) er
 	}
 	if p.skipTo > p.end {
 		// The source may have deleted the markers of open transactions, whose records are about to be deleted here too.
-		markers := replica.BuildAbortMarkers(p.log, p.epoch, now)
+		markers := p.replica.BuildAbortMarkers(p.log, p.epoch, now)
 		for _, marker := range markers[:min(len(markers), int(to-p.end))] {
 			if err := p.append(marker); err != nil {
 				return err

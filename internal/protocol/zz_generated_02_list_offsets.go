@@ -8,6 +8,8 @@ type ListOffsetsRequest struct {
 	IsolationLevel int8                                 // v2+
 	Topics         []ListOffsetsRequestListOffsetsTopic // v0+
 	TimeoutMs      int32                                // v10+
+	// A lookup by time does not search tiered storage. If the result may be an evicted record, its offset and timestamp are estimated.
+	EstimateEvicted bool // v6+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -54,7 +56,16 @@ func (m *ListOffsetsRequest) encode(e *Encoder, version int16) {
 		e.Int32(m.TimeoutMs)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.EstimateEvicted {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.EstimateEvicted {
+			at := e.beginTag(1000)
+			e.Bool(m.EstimateEvicted)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -72,8 +83,18 @@ func (m *ListOffsetsRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.TimeoutMs = 0
 	}
+	m.EstimateEvicted = false
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.EstimateEvicted = d.Bool()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 

@@ -144,7 +144,7 @@ func (m *UploadPartitionsResponse) encode(e *Encoder, version int16) {
 
 func (m *UploadPartitionsResponse) decode(d *Decoder, version int16) {
 	m.Problem = d.string(true, m.Problem)
-	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 68), version)
+	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 78), version)
 	m.ObjectCount = d.Int64()
 	m.TopicDefaults = decodeStructs(d, m.TopicDefaults, d.arrayLen(true, false, 3), version)
 	d.skipTags()
@@ -185,14 +185,17 @@ func (m *UploadPartitionsResponsePartition) decode(d *Decoder, version int16) {
 
 // UploadPartitionsResponseChain is part of UploadPartitionsResponse.
 type UploadPartitionsResponseChain struct {
-	Number       int64 // v0+
-	Start        int64 // v0+
-	End          int64 // v0+
-	LastEpoch    int32 // v0+
-	LastObject   int64 // v0+
-	Bytes        int64 // v0+
-	StableEnd    int64 // v0+
-	MaxTimestamp int64 // v0+
+	Number         int64  // v0+
+	Start          int64  // v0+
+	End            int64  // v0+
+	LastEpoch      int32  // v0+
+	LastObject     int64  // v0+
+	Bytes          int64  // v0+
+	Open           []byte // v0+
+	StableEnd      int64  // v0+
+	MaxTimestamp   int64  // v0+
+	FirstTimestamp int64  // v0+
+	IsEstimated    bool   // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -207,8 +210,11 @@ func (m *UploadPartitionsResponseChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
+	e.bytes(true, false, m.Open)
 	e.Int64(m.StableEnd)
 	e.Int64(m.MaxTimestamp)
+	e.Int64(m.FirstTimestamp)
+	e.Bool(m.IsEstimated)
 	e.UVarint(0)
 }
 
@@ -219,8 +225,11 @@ func (m *UploadPartitionsResponseChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
+	m.Open = d.bytes(true, false)
 	m.StableEnd = d.Int64()
 	m.MaxTimestamp = d.Int64()
+	m.FirstTimestamp = d.Int64()
+	m.IsEstimated = d.Bool()
 	d.skipTags()
 }
 

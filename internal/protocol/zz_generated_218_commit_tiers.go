@@ -3,7 +3,7 @@
 package protocol
 
 // CommitTiersRequest is the request of API key 218, versions 0, flexible 0+.
-// A leader has the active controller commit changes to its tiered partitions.
+// A broker has the active controller commit changes to its tiered partitions.
 type CommitTiersRequest struct {
 	// The controller applies the changes in this order.
 	Changes []CommitTiersRequestChange // v0+
@@ -48,7 +48,7 @@ func (m *CommitTiersRequest) encode(e *Encoder, version int16) {
 }
 
 func (m *CommitTiersRequest) decode(d *Decoder, version int16) {
-	m.Changes = decodeStructs(d, m.Changes, d.arrayLen(true, false, 181), version)
+	m.Changes = decodeStructs(d, m.Changes, d.arrayLen(true, false, 235), version)
 	d.skipTags()
 }
 
@@ -72,6 +72,14 @@ type CommitTiersRequestChange struct {
 	MeasuredEnd int64 // v0+
 	// The size of the offsets from Start up to MeasuredEnd.
 	MeasuredBytes int64 // v0+
+	// The largest timestamp in the block at Start, in Unix ms.
+	MeasuredTimestamp int64 // v0+
+	// See archive.Eviction.
+	Eviction CommitTiersRequestEviction // v0+
+	// The chain to which Found and Lost refer. Each of those is an archive.List of archive.Range.
+	ChainNumber int64  // v0+
+	Found       []byte // v0+
+	Lost        []byte // v0+
 }
 
 // The values of CommitTiersRequestChange.Action.
@@ -82,10 +90,14 @@ const (
 	TierExtend int8 = 2
 	// The offsets below Start are deleted.
 	TierTrim int8 = 3
-	// The offsets below Start are deleted, and MeasuredBytes replaces the estimate of the chain's size.
-	TierTrimToSize int8 = 4
+	// The offsets below Start are deleted, and the Measured fields replace the chain's estimates.
+	TierMeasure int8 = 4
 	// The partition is no longer tiered, and the offsets below Start are deleted.
 	TierDisable int8 = 5
+	// The replicas have evicted as far as Eviction says.
+	TierReportEviction int8 = 6
+	// The bucket has the ranges in Found again, and lacks those in Lost.
+	TierReportMissing int8 = 7
 )
 
 // Default sets every field to Kafka's default.
@@ -104,6 +116,11 @@ func (m *CommitTiersRequestChange) encode(e *Encoder, version int16) {
 	e.Int64(m.Start)
 	e.Int64(m.MeasuredEnd)
 	e.Int64(m.MeasuredBytes)
+	e.Int64(m.MeasuredTimestamp)
+	m.Eviction.encode(e, version)
+	e.Int64(m.ChainNumber)
+	e.bytes(true, false, m.Found)
+	e.bytes(true, false, m.Lost)
 	e.UVarint(0)
 }
 
@@ -118,19 +135,27 @@ func (m *CommitTiersRequestChange) decode(d *Decoder, version int16) {
 	m.Start = d.Int64()
 	m.MeasuredEnd = d.Int64()
 	m.MeasuredBytes = d.Int64()
+	m.MeasuredTimestamp = d.Int64()
+	m.Eviction.decode(d, version)
+	m.ChainNumber = d.Int64()
+	m.Found = d.bytes(true, false)
+	m.Lost = d.bytes(true, false)
 	d.skipTags()
 }
 
 // CommitTiersRequestChain is part of CommitTiersRequest.
 type CommitTiersRequestChain struct {
-	Number       int64 // v0+
-	Start        int64 // v0+
-	End          int64 // v0+
-	LastEpoch    int32 // v0+
-	LastObject   int64 // v0+
-	Bytes        int64 // v0+
-	StableEnd    int64 // v0+
-	MaxTimestamp int64 // v0+
+	Number         int64  // v0+
+	Start          int64  // v0+
+	End            int64  // v0+
+	LastEpoch      int32  // v0+
+	LastObject     int64  // v0+
+	Bytes          int64  // v0+
+	Open           []byte // v0+
+	StableEnd      int64  // v0+
+	MaxTimestamp   int64  // v0+
+	FirstTimestamp int64  // v0+
+	IsEstimated    bool   // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -145,8 +170,11 @@ func (m *CommitTiersRequestChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
+	e.bytes(true, false, m.Open)
 	e.Int64(m.StableEnd)
 	e.Int64(m.MaxTimestamp)
+	e.Int64(m.FirstTimestamp)
+	e.Bool(m.IsEstimated)
 	e.UVarint(0)
 }
 
@@ -157,22 +185,26 @@ func (m *CommitTiersRequestChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
+	m.Open = d.bytes(true, false)
 	m.StableEnd = d.Int64()
 	m.MaxTimestamp = d.Int64()
+	m.FirstTimestamp = d.Int64()
+	m.IsEstimated = d.Bool()
 	d.skipTags()
 }
 
 // CommitTiersRequestLink is part of CommitTiersRequest.
 type CommitTiersRequestLink struct {
-	ChainNumber  int64 // v0+
-	Object       int64 // v0+
-	Previous     int64 // v0+
-	First        int64 // v0+
-	End          int64 // v0+
-	Bytes        int64 // v0+
-	LastEpoch    int32 // v0+
-	StableEnd    int64 // v0+
-	MaxTimestamp int64 // v0+
+	ChainNumber    int64  // v0+
+	Object         int64  // v0+
+	Previous       int64  // v0+
+	First          int64  // v0+
+	End            int64  // v0+
+	Bytes          int64  // v0+
+	LastEpoch      int32  // v0+
+	Open           []byte // v0+
+	MaxTimestamp   int64  // v0+
+	FirstTimestamp int64  // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -188,8 +220,9 @@ func (m *CommitTiersRequestLink) encode(e *Encoder, _ int16) {
 	e.Int64(m.End)
 	e.Int64(m.Bytes)
 	e.Int32(m.LastEpoch)
-	e.Int64(m.StableEnd)
+	e.bytes(true, false, m.Open)
 	e.Int64(m.MaxTimestamp)
+	e.Int64(m.FirstTimestamp)
 	e.UVarint(0)
 }
 
@@ -201,13 +234,40 @@ func (m *CommitTiersRequestLink) decode(d *Decoder, _ int16) {
 	m.End = d.Int64()
 	m.Bytes = d.Int64()
 	m.LastEpoch = d.Int32()
-	m.StableEnd = d.Int64()
+	m.Open = d.bytes(true, false)
 	m.MaxTimestamp = d.Int64()
+	m.FirstTimestamp = d.Int64()
+	d.skipTags()
+}
+
+// CommitTiersRequestEviction is part of CommitTiersRequest.
+type CommitTiersRequestEviction struct {
+	LeaderStart  int64 // v0+
+	MaxTimestamp int64 // v0+
+	HighestStart int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *CommitTiersRequestEviction) Default() {
+	*m = CommitTiersRequestEviction{}
+}
+
+func (m *CommitTiersRequestEviction) encode(e *Encoder, _ int16) {
+	e.Int64(m.LeaderStart)
+	e.Int64(m.MaxTimestamp)
+	e.Int64(m.HighestStart)
+	e.UVarint(0)
+}
+
+func (m *CommitTiersRequestEviction) decode(d *Decoder, _ int16) {
+	m.LeaderStart = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	m.HighestStart = d.Int64()
 	d.skipTags()
 }
 
 // CommitTiersResponse is the response of API key 218, versions 0, flexible 0+.
-// The response is empty. The leader learns from the metadata log which changes were accepted.
+// The response is empty. The broker learns from the metadata log which changes were accepted.
 type CommitTiersResponse struct {
 }
 

@@ -174,6 +174,8 @@ const (
 	BackupCancel int8 = 3
 	// Leaves the backup as it is, and begins another.
 	BackupReset int8 = 4
+	// Gives up the evicted records of Topics that the bucket lacks, so that consumers move past their offsets.
+	BackupAcceptLoss int8 = 5
 )
 
 // Default sets every field to Kafka's default.
@@ -346,7 +348,7 @@ type UpdateFeaturesResponseBackupResult struct {
 	TimeMs     int64 // v0+
 	// What prevents a restore, which then changes nothing, or what a new checkpoint lacks.
 	Blockers []string // v0+
-	// What a restore does not bring back.
+	// What a restore does not bring back, or the ranges whose loss is accepted.
 	Notes      []string                              // v0+
 	Topics     []UpdateFeaturesResponseRestoredTopic // v0+
 	AclCount   int32                                 // v0+

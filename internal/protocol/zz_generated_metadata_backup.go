@@ -156,8 +156,8 @@ func (m *BackupRecordLateTopic) decode(d *Decoder, _ int16) {
 	d.skipTags()
 }
 
-// ArchiveRecord is the metadata record of type 110, versions 1, flexible 0+.
-// How much of a partition the bucket has; see archive.Progress. Version 0 was never released.
+// ArchiveRecord is the metadata record of type 110, versions 2, flexible 0+.
+// How much of a partition the bucket has; see archive.Progress. Versions 0 and 1 were never released.
 type ArchiveRecord struct {
 	TopicId   UUID  // v0+
 	Partition int32 // v0+
@@ -167,6 +167,10 @@ type ArchiveRecord struct {
 	Chain ArchiveRecordChain // v0+
 	// The number of the first checkpoint that can have records of the partition.
 	FirstCheckpoint int64 // v0+
+	// The ranges of a tiered chain that the bucket lacks, as an archive.List of archive.Range.
+	Missing []byte // v0+
+	// How far the replicas of a tiered partition have evicted. See archive.Eviction.
+	Eviction ArchiveRecordEviction // v0+
 }
 
 // The values of ArchiveRecord.State.
@@ -181,7 +185,7 @@ const (
 	ArchiveExcluded int8 = 3
 	// Clients see Chain.Start as the log start offset, and replicas may evict the records below Chain.StableEnd.
 	ArchiveTiered int8 = 4
-	// The partition is tiered, and the bucket lacks an object of the chain.
+	// The partition is tiered, and the bucket lacks the ranges in Missing.
 	ArchiveTieredBroken int8 = 5
 )
 
@@ -201,14 +205,14 @@ func NewArchiveRecord() *ArchiveRecord {
 func (*ArchiveRecord) RecordType() int16 { return 110 }
 
 // Versions returns the lowest and the highest version.
-func (*ArchiveRecord) Versions() (lo, hi int16) { return 1, 1 }
+func (*ArchiveRecord) Versions() (lo, hi int16) { return 2, 2 }
 
 // Encode appends the message in the given version.
 func (m *ArchiveRecord) Encode(e *Encoder, version int16) { m.encode(e, version) }
 
 // Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
 func (m *ArchiveRecord) Decode(d *Decoder, version int16) error {
-	if version < 1 || version > 1 {
+	if version < 2 || version > 2 {
 		return ErrUnsupportedVersion
 	}
 	m.decode(d, version)
@@ -221,6 +225,8 @@ func (m *ArchiveRecord) encode(e *Encoder, version int16) {
 	e.Int8(m.State)
 	m.Chain.encode(e, version)
 	e.Int64(m.FirstCheckpoint)
+	e.bytes(true, false, m.Missing)
+	m.Eviction.encode(e, version)
 	e.UVarint(0)
 }
 
@@ -230,19 +236,24 @@ func (m *ArchiveRecord) decode(d *Decoder, version int16) {
 	m.State = d.Int8()
 	m.Chain.decode(d, version)
 	m.FirstCheckpoint = d.Int64()
+	m.Missing = d.bytes(true, false)
+	m.Eviction.decode(d, version)
 	d.skipTags()
 }
 
 // ArchiveRecordChain is part of ArchiveRecord.
 type ArchiveRecordChain struct {
-	Number       int64 // v0+
-	Start        int64 // v0+
-	End          int64 // v0+
-	LastEpoch    int32 // v0+
-	LastObject   int64 // v0+
-	Bytes        int64 // v0+
-	StableEnd    int64 // v0+
-	MaxTimestamp int64 // v0+
+	Number         int64  // v0+
+	Start          int64  // v0+
+	End            int64  // v0+
+	LastEpoch      int32  // v0+
+	LastObject     int64  // v0+
+	Bytes          int64  // v0+
+	Open           []byte // v0+
+	StableEnd      int64  // v0+
+	MaxTimestamp   int64  // v0+
+	FirstTimestamp int64  // v0+
+	IsEstimated    bool   // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -257,8 +268,11 @@ func (m *ArchiveRecordChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
+	e.bytes(true, false, m.Open)
 	e.Int64(m.StableEnd)
 	e.Int64(m.MaxTimestamp)
+	e.Int64(m.FirstTimestamp)
+	e.Bool(m.IsEstimated)
 	e.UVarint(0)
 }
 
@@ -269,13 +283,42 @@ func (m *ArchiveRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
+	m.Open = d.bytes(true, false)
 	m.StableEnd = d.Int64()
 	m.MaxTimestamp = d.Int64()
+	m.FirstTimestamp = d.Int64()
+	m.IsEstimated = d.Bool()
 	d.skipTags()
 }
 
-// RestoreRecord is the metadata record of type 111, versions 1, flexible 0+.
-// The state and the source of a topic's restore. Version 0 was never released.
+// ArchiveRecordEviction is part of ArchiveRecord.
+type ArchiveRecordEviction struct {
+	LeaderStart  int64 // v0+
+	MaxTimestamp int64 // v0+
+	HighestStart int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *ArchiveRecordEviction) Default() {
+	*m = ArchiveRecordEviction{}
+}
+
+func (m *ArchiveRecordEviction) encode(e *Encoder, _ int16) {
+	e.Int64(m.LeaderStart)
+	e.Int64(m.MaxTimestamp)
+	e.Int64(m.HighestStart)
+	e.UVarint(0)
+}
+
+func (m *ArchiveRecordEviction) decode(d *Decoder, _ int16) {
+	m.LeaderStart = d.Int64()
+	m.MaxTimestamp = d.Int64()
+	m.HighestStart = d.Int64()
+	d.skipTags()
+}
+
+// RestoreRecord is the metadata record of type 111, versions 2, flexible 0+.
+// The state and the source of a topic's restore. Versions 0 and 1 were never released.
 type RestoreRecord struct {
 	// The local topic that receives the records.
 	TopicId UUID // v0+
@@ -328,14 +371,14 @@ func NewRestoreRecord() *RestoreRecord {
 func (*RestoreRecord) RecordType() int16 { return 111 }
 
 // Versions returns the lowest and the highest version.
-func (*RestoreRecord) Versions() (lo, hi int16) { return 1, 1 }
+func (*RestoreRecord) Versions() (lo, hi int16) { return 2, 2 }
 
 // Encode appends the message in the given version.
 func (m *RestoreRecord) Encode(e *Encoder, version int16) { m.encode(e, version) }
 
 // Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
 func (m *RestoreRecord) Decode(d *Decoder, version int16) error {
-	if version < 1 || version > 1 {
+	if version < 2 || version > 2 {
 		return ErrUnsupportedVersion
 	}
 	m.decode(d, version)
@@ -368,7 +411,7 @@ func (m *RestoreRecord) decode(d *Decoder, version int16) {
 	m.Url = d.string(true, m.Url)
 	m.Checkpoint = d.Int64()
 	m.SourceTopicId = d.UUID()
-	m.Chains = decodeStructs(d, m.Chains, d.arrayLen(true, false, 61), version)
+	m.Chains = decodeStructs(d, m.Chains, d.arrayLen(true, false, 71), version)
 	m.AcceptsLoss = d.Bool()
 	m.LostOffsets = d.Int64()
 	d.skipTags()
@@ -376,14 +419,17 @@ func (m *RestoreRecord) decode(d *Decoder, version int16) {
 
 // RestoreRecordChain is part of RestoreRecord.
 type RestoreRecordChain struct {
-	Number       int64 // v0+
-	Start        int64 // v0+
-	End          int64 // v0+
-	LastEpoch    int32 // v0+
-	LastObject   int64 // v0+
-	Bytes        int64 // v0+
-	StableEnd    int64 // v0+
-	MaxTimestamp int64 // v0+
+	Number         int64  // v0+
+	Start          int64  // v0+
+	End            int64  // v0+
+	LastEpoch      int32  // v0+
+	LastObject     int64  // v0+
+	Bytes          int64  // v0+
+	Open           []byte // v0+
+	StableEnd      int64  // v0+
+	MaxTimestamp   int64  // v0+
+	FirstTimestamp int64  // v0+
+	IsEstimated    bool   // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -398,8 +444,11 @@ func (m *RestoreRecordChain) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.LastObject)
 	e.Int64(m.Bytes)
+	e.bytes(true, false, m.Open)
 	e.Int64(m.StableEnd)
 	e.Int64(m.MaxTimestamp)
+	e.Int64(m.FirstTimestamp)
+	e.Bool(m.IsEstimated)
 	e.UVarint(0)
 }
 
@@ -410,7 +459,10 @@ func (m *RestoreRecordChain) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.LastObject = d.Int64()
 	m.Bytes = d.Int64()
+	m.Open = d.bytes(true, false)
 	m.StableEnd = d.Int64()
 	m.MaxTimestamp = d.Int64()
+	m.FirstTimestamp = d.Int64()
+	m.IsEstimated = d.Bool()
 	d.skipTags()
 }

@@ -1,6 +1,7 @@
 package remotelog
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"maps"
@@ -13,45 +14,66 @@ import (
 )
 
 const (
-	// blockBudget bounds the memory of the blocks, in bytes. A download of blocks stays queued until they fit.
+	// blockBudget bounds the memory of the blocks, in bytes.
 	blockBudget = 64 << 20
 	// metadataBudget bounds the memory of the outlines, pages and indexes that are not in use, in bytes. Their downloads never wait
 	// for it, because no block can be found without them.
-	metadataBudget = 16 << 20
+	metadataBudget = 32 << 20
 	// maxDownloads bounds the downloads that run at once.
 	maxDownloads = 64
 
-	// protectedTime is how long a wanted entry is safe from being dropped after its arrival or its last use. Otherwise a consumer of many
-	// partitions would displace its own blocks before it has fetched them.
+	// protectedTime is how long no download may displace an unread block, after the block's arrival or its last use.
 	protectedTime = 2 * time.Second
-	// abandonTime is how long a download stays queued, and a stream is remembered, after the last read that needed it.
-	abandonTime = 5 * time.Second
-	// idleTime is how long an unused entry stays in the cache if nothing needs its memory.
-	idleTime = 30 * time.Second
+	// abandonTime is how long the Reader expects a consumer to return for what it has requested. After that, its queued downloads are
+	// canceled, and any download may displace its blocks.
+	abandonTime = time.Minute
+	// These are how long an unused entry stays in the cache if nothing needs its memory. The first exceeds max.poll.interval.ms.
+	blockIdleTime, metadataIdleTime = 10 * time.Minute, time.Hour
 	// retryDelay is how long the cache keeps an error. It limits the requests that retrying clients cause.
 	retryDelay = time.Second
+	// tidyPeriod is how often Reader.tidy runs.
 	tidyPeriod = 500 * time.Millisecond
 )
 
-// An entryState is a step in the life of an entry, which passes through the states in this order.
+// A priority says how soon a consumer needs a download, and so how much of blockBudget the download may take. Slow consumers can request
+// far more than the cache holds. Most of their downloads are therefore omitted while the cache is full of unread blocks, because
+// each would displace a block that has to be downloaded again.
+type priority int8
+
+const (
+	// cacheOnly is the priority of an attempt that may not download anything.
+	cacheOnly priority = iota
+	// ahead is for what a fast consumer will probably read within a second. Its blocks are safe for protectedTime.
+	ahead
+	// requested is for what the consumer's next response can hold. Its blocks are safe from all but urgent downloads for abandonTime.
+	requested
+	// urgent is for the one download that a fetch or a lookup needs to make any progress. It is never omitted, but waits for memory.
+	urgent
+)
+
+// unreadLimits has for each priority the bytes of unread blocks up to which its downloads may start.
+var unreadLimits = [...]int64{ahead: blockBudget * 3 / 4, requested: blockBudget * 7 / 8, urgent: blockBudget}
+
+// An entryState is a step in the life of an entry, which passes through the states in this order, and may skip some.
 type entryState int8
 
 const (
 	// entryPending means that the entry's download is queued or running. entry.finish ends this state.
 	entryPending entryState = iota
+	// entryAhead means that a block has arrived, for which no consumer has sent a request yet.
+	entryAhead
 	// entryWanted means that the entry has its value or its error, and that a consumer may be about to use it.
 	entryWanted
-	// entrySpent means that a consumer has read the block to its end. Spent blocks are dropped first. Only blocks reach this state,
-	// through entry.markSpent.
+	// entrySpent means that a consumer has read the block to its end. Spent blocks are dropped first.
 	entrySpent
 )
 
-// An entry is an outline, a page, an index or a block in the cache. It is guarded by Reader.mu.
+// An entry is an outline, a page, an index, a block or a whole object in the cache. A whole object counts as a block. It is guarded by Reader.mu.
 type entry struct {
 	key    any
 	state  entryState
 	budget *budget
-	// bytes is the entry's memory. A block is charged to its budget when its download starts, which reserves the memory.
+	// bytes is the entry's memory. A block is charged to its budget before its download starts, which reserves the memory.
 	// The size of the other entries is unknown, and so 0, until they arrive.
 	bytes int64
 
@@ -59,8 +81,8 @@ type entry struct {
 	download *download
 	wakers   []Waker
 
-	// These fields are set after entryPending. An entry has either a value or an error. The value of a block is a *protocol.Frame, to
-	// which the entry holds one reference.
+	// These fields are set after entryPending. An entry has either a value or an error. The value of a block or of a whole
+	// object has a *protocol.Frame, to which the entry holds one reference.
 	value          any
 	err            error
 	doneAt, usedAt time.Time
@@ -73,17 +95,37 @@ type budget struct {
 	limit, used int64
 	// spentBytes is the part of used that belongs to spent entries.
 	spentBytes int64
-	// These lists have the entries in entrySpent and in entryWanted, least recently used first.
-	spent, wanted list.List
+	// lists has the entries of each state but entryPending, least recently used first.
+	lists [entrySpent + 1]list.List
 }
 
 // unlink removes an entry that is not pending from its list.
 func (b *budget) unlink(e *entry) {
+	b.lists[e.state].Remove(e.element)
 	if e.state == entrySpent {
-		b.spent.Remove(e.element)
 		b.spentBytes -= e.bytes
-	} else {
-		b.wanted.Remove(e.element)
+	}
+}
+
+// findOldest returns the least recently used entry in a state, if that has been unused for at least the given time. Otherwise it returns nil.
+func (b *budget) findOldest(state entryState, unusedFor time.Duration, now time.Time) *entry {
+	if front := b.lists[state].Front(); front != nil && now.Sub(front.Value.(*entry).usedAt) >= unusedFor {
+		return front.Value.(*entry)
+	}
+	return nil
+}
+
+// moveTo sets the state of an entry that has arrived, and records a use of the entry.
+func (e *entry) moveTo(state entryState, now time.Time) {
+	b := e.budget
+	if e.state != entryPending {
+		b.unlink(e)
+	}
+	e.state = state
+	e.usedAt = now
+	e.element = b.lists[state].PushBack(e)
+	if state == entrySpent {
+		b.spentBytes += e.bytes
 	}
 }
 
@@ -93,7 +135,8 @@ type download struct {
 	// fetch runs without Reader.mu. It calls deliver with the value and the memory of each entry, in order. If it fails, its error
 	// becomes the error of the remaining entries.
 	fetch func(ctx context.Context, store bucket.Store, deliver func(value any, bytes int64)) error
-	// requestedAt is when an attempt last needed one of the entries.
+	// priority is the highest one of the attempts that have needed one of the entries, and requestedAt is the time of the last attempt.
+	priority    priority
 	requestedAt time.Time
 	// isRunning is set when the download leaves the queue. advancedAt is the time of that, or of the last delivery.
 	isRunning  bool
@@ -115,24 +158,31 @@ func (a *attempt) find(key any) *entry {
 	case e == nil:
 		return nil
 	case e.state == entryPending:
+		e.download.priority = max(e.download.priority, a.priority)
 		e.download.requestedAt = a.now
 	case e.err != nil && a.now.Sub(e.doneAt) > retryDelay:
 		a.reader.removeLocked(e)
 		return nil
 	case e.state == entryWanted:
 		e.usedAt = a.now
-		e.budget.wanted.MoveToBack(e.element)
+		e.budget.lists[entryWanted].MoveToBack(e.element)
+	case e.state == entryAhead && a.priority != ahead:
+		e.moveTo(entryWanted, a.now)
 	}
 	return e
 }
 
 // result returns an entry's value or error. For a pending entry, it registers the attempt's Waker and returns errPending, or
-// errSlow if the download has stalled.
+// errSlow if the download has stalled. It also returns errPending for nil, which stands for a download that was omitted.
 func (a *attempt) result(e *entry) (any, error) {
+	if e == nil {
+		return nil, errPending
+	}
 	if e.state != entryPending {
 		return e.value, e.err
 	}
-	if !a.isReadingAhead() && !slices.Contains(e.wakers, a.waker) {
+	a.isWaiting = true
+	if a.waker != nil && !slices.Contains(e.wakers, a.waker) {
 		e.wakers = append(e.wakers, a.waker)
 	}
 	if d := e.download; d.isRunning && a.now.Sub(d.advancedAt) > health.Patience {
@@ -141,37 +191,36 @@ func (a *attempt) result(e *entry) (any, error) {
 	return nil, errPending
 }
 
-// markSpent moves a block that is not pending to entrySpent.
-func (e *entry) markSpent(now time.Time) {
-	b := e.budget
-	b.unlink(e)
-	e.state = entrySpent
-	e.usedAt = now
-	e.element = b.spent.PushBack(e)
-	b.spentBytes += e.bytes
-}
-
-// enqueue adds a download's entries to the cache as pending. The next call of startQueuedLocked may start the download.
-func (a *attempt) enqueue(d *download) {
+// enqueue adds a download's entries to the cache as pending, and returns the first one. The next call of startQueuedLocked may start
+// the download. enqueue returns nil if the attempt's priority is too low for the free memory.
+func (a *attempt) enqueue(d *download) *entry {
 	r := a.reader
+	switch {
+	case a.priority == urgent:
+		r.urgentQueue = append(r.urgentQueue, d)
+	case a.priority != cacheOnly && r.reserveLocked(d.countBytes(), a.priority, a.now):
+		r.backgroundQueue = append(r.backgroundQueue, d)
+	default:
+		return nil
+	}
+	d.priority = a.priority
 	d.requestedAt = a.now
 	for _, e := range d.entries {
 		e.download = d
 		r.entries[e.key] = e
 	}
-	r.queue = append(r.queue, d)
 	if r.timer == nil {
 		r.timer = time.AfterFunc(tidyPeriod, r.tidy)
 	}
+	return d.entries[0]
 }
 
-// loadMetadata returns an outline, a page or an index from the cache, and fails like attempt.result. If the cache lacks the
-// key, it queues a download that calls load. load returns the value and its memory in bytes, and runs without Reader.mu.
-func loadMetadata[T any](a *attempt, key any, load func(context.Context, bucket.Store) (T, int64, error)) (T, error) {
-	e := a.find(key)
+// loadEntry returns the value of the entry that has the key of blank, and fails like attempt.result. If the cache lacks that key,
+// loadEntry adds blank, with a download that calls load. load returns the value and its memory in bytes, and runs without Reader.mu.
+func loadEntry[T any](a *attempt, blank entry, load func(context.Context, bucket.Store) (T, int64, error)) (T, error) {
+	e := a.find(blank.key)
 	if e == nil {
-		e = &entry{key: key, budget: &a.reader.metadata}
-		a.enqueue(&download{entries: []*entry{e}, fetch: func(ctx context.Context, store bucket.Store, deliver func(any, int64)) error {
+		e = a.enqueue(&download{entries: []*entry{new(blank)}, fetch: func(ctx context.Context, store bucket.Store, deliver func(any, int64)) error {
 			value, bytes, err := load(ctx, store)
 			if err == nil {
 				deliver(value, bytes)
@@ -184,46 +233,76 @@ func loadMetadata[T any](a *attempt, key any, load func(context.Context, bucket.
 	return typed, err
 }
 
-// startQueuedLocked starts as many downloads as maxDownloads and blockBudget allow. It keeps the order of their requests,
-// even if a later download would fit, so that no partition starves.
+// loadMetadata is loadEntry for an outline, a page or an index.
+func loadMetadata[T any](a *attempt, key any, load func(context.Context, bucket.Store) (T, int64, error)) (T, error) {
+	return loadEntry(a, entry{key: key, budget: &a.reader.metadata}, load)
+}
+
+// startQueuedLocked resumes the prefetches that can get further, and starts as many downloads as maxDownloads and blockBudget allow.
+// Each queue keeps its order, even if a later download would fit, so that no partition starves.
 func (r *Reader) startQueuedLocked() {
 	now := time.Now()
-	for len(r.queue) > 0 && r.running < maxDownloads {
-		d := r.queue[0]
-		switch bytes := d.countBytes(); {
-		case now.Sub(d.requestedAt) > abandonTime: // The consumer has probably gone.
-			for _, e := range d.entries {
-				delete(r.entries, e.key)
-				e.wake() // A fetch that is still waiting then requests the entry again.
-			}
-		case bytes > 0 && !r.freeLocked(&r.blocks, bytes, now):
-			return
-		default:
-			r.blocks.used += bytes
-			r.running++
-			d.isRunning = true
-			d.advancedAt = now
-			go r.run(d)
+	r.resumePrefetchesLocked(now)
+	for len(r.urgentQueue) > 0 && r.running < maxDownloads {
+		d := r.urgentQueue[0]
+		if !r.reserveLocked(d.countBytes(), urgent, now) {
+			break
 		}
-		r.queue[0] = nil
-		r.queue = r.queue[1:]
+		r.urgentQueue = slices.Delete(r.urgentQueue, 0, 1)
+		r.startLocked(d, now)
+	}
+	for len(r.backgroundQueue) > 0 && r.running < maxDownloads { // These downloads have reserved their memory already.
+		d := r.backgroundQueue[0]
+		r.backgroundQueue = slices.Delete(r.backgroundQueue, 0, 1)
+		r.startLocked(d, now)
 	}
 }
 
-// freeLocked drops entries until a budget has space for that many more bytes, and reports whether it has succeeded. An empty
-// budget accepts any size, so that a huge batch can still be read.
-func (r *Reader) freeLocked(b *budget, bytes int64, now time.Time) bool {
-	for b.used > 0 && b.used+bytes > b.limit {
-		switch spent, wanted := b.spent.Front(), b.wanted.Front(); {
-		case spent != nil:
-			r.removeLocked(spent.Value.(*entry))
-		case wanted != nil && now.Sub(wanted.Value.(*entry).usedAt) > protectedTime:
-			r.removeLocked(wanted.Value.(*entry))
-		default:
+// startLocked starts a download that has reserved its memory, or cancels the download if its consumer has probably gone.
+func (r *Reader) startLocked(d *download, now time.Time) {
+	if now.Sub(d.requestedAt) > abandonTime {
+		r.blocks.used -= d.countBytes()
+		for _, e := range d.entries {
+			delete(r.entries, e.key)
+			e.wake() // A fetch that is still waiting then requests the entry again.
+		}
+		return
+	}
+	r.running++
+	d.isRunning = true
+	d.advancedAt = now
+	go r.run(d)
+}
+
+// reserveLocked charges bytes to the budget of the blocks, and reports whether it has succeeded. It drops the blocks that a download
+// of the priority may displace. A cache without unread blocks accepts any size, so that a huge batch can still be read.
+func (r *Reader) reserveLocked(bytes int64, p priority, now time.Time) bool {
+	b := &r.blocks
+	wantedFor := abandonTime
+	if p == urgent {
+		wantedFor = protectedTime
+	}
+	for bytes > 0 && b.used > b.spentBytes && b.used-b.spentBytes+bytes > unreadLimits[p] {
+		e := cmp.Or(b.findOldest(entryAhead, protectedTime, now), b.findOldest(entryWanted, wantedFor, now))
+		if e == nil {
 			return false
 		}
+		r.removeLocked(e)
 	}
+	b.used += bytes
+	r.dropOldestLocked(b, entrySpent, 0, now)
 	return true
+}
+
+// dropOldestLocked drops the entries in a state that have been unused for at least the given time, while the budget is exceeded.
+func (r *Reader) dropOldestLocked(b *budget, state entryState, unusedFor time.Duration, now time.Time) {
+	for b.used > b.limit {
+		e := b.findOldest(state, unusedFor, now)
+		if e == nil {
+			return
+		}
+		r.removeLocked(e)
+	}
 }
 
 // removeLocked drops an entry that is not pending. A response that is still being sent has its own reference to the block.
@@ -231,8 +310,13 @@ func (r *Reader) removeLocked(e *entry) {
 	delete(r.entries, e.key)
 	e.budget.unlink(e)
 	e.budget.used -= e.bytes
-	if frame, ok := e.value.(*protocol.Frame); ok {
-		frame.Release()
+	switch value := e.value.(type) {
+	case *protocol.Frame:
+		value.Release()
+	case *object:
+		if value.whole != nil {
+			value.whole.Release()
+		}
 	}
 }
 
@@ -246,6 +330,7 @@ func (r *Reader) run(d *download) {
 			defer r.mu.Unlock()
 			remaining[0].finish(value, bytes, nil)
 			remaining = remaining[1:]
+			r.startQueuedLocked()
 		})
 	}
 	if err != nil {
@@ -261,21 +346,24 @@ func (r *Reader) run(d *download) {
 		}
 	}
 	r.running--
-	r.freeLocked(&r.metadata, 0, time.Now())
+	r.dropOldestLocked(&r.metadata, entryWanted, protectedTime, time.Now())
 	r.startQueuedLocked()
 }
 
-// finish moves a pending entry to entryWanted with its value or its error, and wakes the reads that wait for the entry.
+// finish gives a pending entry its value or its error, and wakes the reads that wait for the entry.
 func (e *entry) finish(value any, bytes int64, err error) {
-	e.state = entryWanted
+	state := entryWanted
+	isBlock := e.bytes > 0
+	if isBlock && e.download.priority == ahead {
+		state = entryAhead
+	}
 	e.doneAt = time.Now()
-	e.usedAt = e.doneAt
 	e.download.advancedAt = e.doneAt
 	e.download = nil
 	e.value, e.err = value, err
 	e.budget.used += bytes - e.bytes
 	e.bytes = bytes
-	e.element = e.budget.wanted.PushBack(e)
+	e.moveTo(state, e.doneAt)
 	e.wake()
 }
 
@@ -292,12 +380,14 @@ func (r *Reader) tidy() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	for _, l := range []*list.List{&r.blocks.spent, &r.blocks.wanted, &r.metadata.wanted} {
-		for l.Len() > 0 && now.Sub(l.Front().Value.(*entry).usedAt) > idleTime {
-			r.removeLocked(l.Front().Value.(*entry))
+	for b, idleTime := range map[*budget]time.Duration{&r.blocks: blockIdleTime, &r.metadata: metadataIdleTime} {
+		for state := entryAhead; state <= entrySpent; state++ {
+			for e := b.findOldest(state, idleTime, now); e != nil; e = b.findOldest(state, idleTime, now) {
+				r.removeLocked(e)
+			}
 		}
 	}
-	maps.DeleteFunc(r.streams, func(_ streamKey, s stream) bool { return now.Sub(s.readAt) > abandonTime })
+	maps.DeleteFunc(r.streams, func(_ streamKey, s stream) bool { return now.Sub(s.readAt) > protectedTime })
 	r.startQueuedLocked()
 	if len(r.entries) == 0 || r.ctx.Err() != nil {
 		r.timer = nil

@@ -24,7 +24,7 @@ type Match struct {
 // awaitObject returns the object that has an offset, together with its index.
 func (r *Reader) awaitObject(ctx context.Context, p *Partition, offset int64) (o *object, err error) {
 	err = r.await(ctx, p, offset, func(a *attempt) (err error) {
-		o, err = a.openObject(offset)
+		o, err = a.openObject(offset, forIndex)
 		return err
 	})
 	return o, err
@@ -180,14 +180,23 @@ func (r *Reader) FindMaxTimestamp(ctx context.Context, p *Partition, until, atLe
 }
 
 // FindUnexpired returns the start that retention.ms gives the chain, which is the first block with a record of at least the
-// given timestamp. It also returns the largest timestamp in that block. If all blocks are older, it returns the chain's end
-// and 0. After an error, the records below the returned offset are still known to be older.
-func (r *Reader) FindUnexpired(ctx context.Context, p *Partition, timestamp int64) (offset, newest int64, err error) {
+// given timestamp. If all blocks are older, it returns the chain's end. After an error, the records below the returned offset are
+// still known to be older.
+func (r *Reader) FindUnexpired(ctx context.Context, p *Partition, timestamp int64) (offset int64, err error) {
 	if offset, err = r.skipOlder(ctx, p, timestamp); err != nil {
-		return offset, 0, err
+		return offset, err
 	}
-	b, offset, err := r.findBlockByTime(ctx, p, offset, p.Chain.End, timestamp)
-	return offset, b.MaxTimestamp, err
+	_, offset, err = r.findBlockByTime(ctx, p, offset, p.Chain.End, timestamp)
+	return offset, err
+}
+
+// FindBlockTimestamp returns the largest timestamp in the block that has an offset.
+func (r *Reader) FindBlockTimestamp(ctx context.Context, p *Partition, offset int64) (int64, error) {
+	o, err := r.awaitObject(ctx, p, offset)
+	if err != nil {
+		return 0, err
+	}
+	return o.Blocks[o.findBlock(offset)].MaxTimestamp, nil
 }
 
 // FindSizeLimit returns the start that retention.bytes gives the chain, and the size of the chain from there. As with a

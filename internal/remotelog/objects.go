@@ -2,13 +2,15 @@ package remotelog
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"sort"
+	"time"
 	"unsafe"
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // This file finds the object that has an offset, with the first three of a read's four downloads.
@@ -18,13 +20,22 @@ import (
 // have 100,000 objects, which are too many to cache. The cache therefore keeps only an outline, which names every 256th committed
 // object. The objects between two of those form a page, which one more request can list and resolve.
 
-const objectsPerPage = 256
+const (
+	objectsPerPage = 256
+	// relistDelay is the shortest time between two listings of a chain that has a missing or corrupt object.
+	relistDelay = 5 * time.Second
+)
 
 // A span is the part of a chain from the offset start up to the offset end. lastObject is the ID of the committed object that ends there.
 type span struct{ start, end, lastObject int64 }
 
 // An outline has the spans of a chain's pages, in offset order. It covers only the ranges that consumers have needed.
-type outline []span
+type outline struct {
+	pages []span
+	// generation is a part of the keys of the chain's pages and indexes. They are all forgotten together with the outline; see
+	// forgetListingsAfter.
+	generation int64
+}
 
 // These are keys of Reader.entries.
 type (
@@ -34,49 +45,35 @@ type (
 	pageKey struct {
 		id archive.ChainID
 		span
+		generation int64
 	}
 	// An indexKey has a value of the type *object.
-	indexKey archive.Object
+	indexKey struct {
+		archive.Object
+		generation int64
+	}
+	// A wholeKey has a value of the type *object, whose field whole is set.
+	wholeKey archive.Object
 )
 
 // listSpan lists the bucket, and returns the objects of a span in offset order. A missing object is not an error here. It
 // leaves a hole in the result, so that the records on both sides stay readable.
-func listSpan(ctx context.Context, store bucket.Store, p *Partition, s span) (objects []archive.Object, _ error) {
-	rest := archive.Chain{Start: s.start, End: s.end, LastObject: s.lastObject}
-	listed, err := archive.ListCandidates(ctx, store, p.ID, rest, p.Predecessors)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		found, err := rest.Resolve(p.ID, listed)
-		objects = append(found, objects...)
-		missing, ok := errors.AsType[*archive.CorruptError](err)
-		if !ok {
-			return objects, nil
-		}
-		// Only the key of the missing object had the ID of the object before it. The search continues with the listed object that ends
-		// last before the missing one. That may be an orphan, but leaders upload only records below the high watermark, so an orphan
-		// has the same records as the chain, unless an unclean election followed its upload.
-		rest.End = rest.Start // If no object qualifies, this empty range ends the loop.
-		for _, o := range listed {
-			if !o.IsUnfinished && rest.End < o.End && o.End < missing.End {
-				rest.End, rest.LastObject = o.End, o.ID
-			}
-		}
-	}
+func listSpan(ctx context.Context, store bucket.Store, p *Partition, s span) ([]archive.Object, error) {
+	objects, _, err := archive.SurveyBucket(ctx, store, p.ID, archive.Chain{Start: s.start, End: s.end, LastObject: s.lastObject}, p.Predecessors)
+	return objects, err
 }
 
 // find returns the page that has an offset.
-func (pages outline) find(offset int64) (_ span, isCovered bool) {
-	i := sort.Search(len(pages), func(i int) bool { return pages[i].end > offset })
-	if i == len(pages) || pages[i].start > offset {
+func (o outline) find(offset int64) (_ span, isCovered bool) {
+	i := sort.Search(len(o.pages), func(i int) bool { return o.pages[i].end > offset })
+	if i == len(o.pages) || o.pages[i].start > offset {
 		return span{}, false
 	}
-	return pages[i], true
+	return o.pages[i], true
 }
 
-// downloadOutline lists the chain from an offset to its committed end, and divides that range into pages.
-func downloadOutline(ctx context.Context, store bucket.Store, p *Partition, offset int64) (pages outline, _ error) {
+// listPages lists the chain from an offset to its committed end, and divides that range into pages.
+func listPages(ctx context.Context, store bucket.Store, p *Partition, offset int64) (pages []span, _ error) {
 	rest := span{start: offset, end: p.Chain.End, lastObject: p.Chain.LastObject}
 	objects, err := listSpan(ctx, store, p, rest)
 	if err != nil {
@@ -93,63 +90,82 @@ func downloadOutline(ctx context.Context, store bucket.Store, p *Partition, offs
 	return append(pages, rest), nil
 }
 
-// findPage returns the page that has an offset. It needs the first download, the outline.
-func (a *attempt) findPage(offset int64) (span, error) {
-	p := *a.partition // The download outlasts the attempt, so it needs a copy.
-	key := outlineKey(p.ID)
-	var earlierPages outline
+// findPage returns the key of the page that has an offset. It needs the first download, the outline.
+func (a *attempt) findPage(offset int64) (pageKey, error) {
+	r := a.reader
+	key := outlineKey(a.partition.ID)
+	var next outline
 	if e := a.find(key); e != nil && e.value != nil {
 		cached := e.value.(outline)
 		if page, isCovered := cached.find(offset); isCovered {
-			return page, nil
+			return pageKey{a.partition.ID, page, cached.generation}, nil
 		}
 		// The chain has grown since the listing, or this consumer begins at a lower offset. All consumers of the partition wait
 		// while the outline is replaced, which reading ahead does not justify.
-		if a.isReadingAhead() {
-			return span{}, errPending
+		if a.priority < requested {
+			return pageKey{}, errPending
 		}
-		for _, page := range cached { // The new listing begins at the offset. The pages below it stay, unless they were deleted.
-			if p.Chain.Start < page.end && page.end <= offset {
-				earlierPages = append(earlierPages, page)
+		next.generation = cached.generation
+		for _, page := range cached.pages { // The new listing begins at the offset. The pages below it stay, unless they were deleted.
+			if a.partition.Chain.Start < page.end && page.end <= offset {
+				next.pages = append(next.pages, page)
 			}
 		}
-		a.reader.removeLocked(e)
+		r.removeLocked(e)
+	} else {
+		r.generation++
+		next.generation = r.generation
 	}
 
 	// The cache has no outline now, so the result is always an error: errPending, errSlow or that of a recent download.
+	p := *a.partition // The download outlasts the attempt, so it needs a copy.
 	_, err := loadMetadata(a, key, func(ctx context.Context, store bucket.Store) (outline, int64, error) {
-		laterPages, err := downloadOutline(ctx, store, &p, offset)
-		pages := slices.Concat(earlierPages, laterPages)
-		return pages, int64(len(pages)) * int64(unsafe.Sizeof(span{})), err
+		laterPages, err := listPages(ctx, store, &p, offset)
+		next.pages = append(next.pages, laterPages...)
+		return next, int64(len(next.pages)) * int64(unsafe.Sizeof(span{})), err
 	})
-	return span{}, err
+	return pageKey{}, err
+}
+
+// forgetListingsAfter drops the partition's outline, pages and indexes if an attempt has failed at a missing or corrupt object, and
+// reports whether it has done so. The object may have been put back or replaced, which only a new listing shows.
+func (a *attempt) forgetListingsAfter(err error) (hasForgotten bool) {
+	if !isCorrupt(err) {
+		return false
+	}
+	e := a.reader.entries[outlineKey(a.partition.ID)]
+	if e == nil || e.state == entryPending || a.now.Sub(e.doneAt) < relistDelay {
+		return false
+	}
+	a.reader.removeLocked(e)
+	return true
 }
 
 // findObject returns the object that has an offset. It needs the outline and the second download, the page. It returns an
 // *archive.CorruptError if the bucket lacks the object.
-func (a *attempt) findObject(offset int64) (archive.Object, error) {
-	page, err := a.findPage(offset)
+func (a *attempt) findObject(offset int64) (indexKey, error) {
+	key, err := a.findPage(offset)
 	if err != nil {
-		return archive.Object{}, err
+		return indexKey{}, err
 	}
 	p := *a.partition
-	key := pageKey{p.ID, page}
+	page := key.span
 	objects, err := loadMetadata(a, key, func(ctx context.Context, store bucket.Store) ([]archive.Object, int64, error) {
 		objects, err := listSpan(ctx, store, &p, page)
 		return objects, int64(len(objects)) * int64(unsafe.Sizeof(archive.Object{})), err
 	})
 	if err != nil {
-		return archive.Object{}, err
+		return indexKey{}, err
 	}
 
 	i := sort.Search(len(objects), func(i int) bool { return objects[i].End > offset })
 	switch {
 	case i == len(objects): // The page lacks its last object.
-		return archive.Object{}, archive.NewMissingError(p.ID, page.end, page.lastObject)
+		return indexKey{}, archive.NewMissingError(p.ID, page.end, page.lastObject)
 	case objects[i].First > offset: // The offset is in a hole, and the object after the hole names the missing one.
-		return archive.Object{}, archive.NewMissingError(p.ID, objects[i].First, objects[i].Previous)
+		return indexKey{}, archive.NewMissingError(p.ID, objects[i].First, objects[i].Previous)
 	}
-	return objects[i], nil
+	return indexKey{objects[i], key.generation}, nil
 }
 
 // An object is a listed object with its index.
@@ -158,44 +174,74 @@ type object struct {
 	*archive.Index
 	// positions has the byte position of each block in the object, followed by the end of the last block.
 	positions []int64
+	// whole has all bytes of the object if it is from loadWhole, and is nil otherwise.
+	whole *protocol.Frame
 }
+
+func newObject(listed archive.Object, index *archive.Index) *object {
+	o := &object{Object: listed, Index: index, positions: make([]int64, len(index.Blocks)+1)}
+	for i, b := range index.Blocks {
+		o.positions[i+1] = o.positions[i] + archive.BlockHeaderSize + int64(b.Size)
+	}
+	return o
+}
+
+// These arguments of openObject and loadObject say whether the object's records are about to be read.
+const (
+	forRecords = true
+	forIndex   = false
+)
 
 // openObject returns the object that has an offset, together with its index. It needs the first three downloads.
-func (a *attempt) openObject(offset int64) (o *object, _ error) {
+func (a *attempt) openObject(offset int64, needsRecords bool) (*object, error) {
 	listed, err := a.findObject(offset)
-	if err == nil {
-		o, err = a.loadIndex(listed)
+	if err != nil {
+		return nil, err
 	}
-	if !isCorrupt(err) {
-		return o, err
-	}
-
-	// An operator may have put the object back, which only a new listing shows. The page is therefore dropped after retryDelay. The
-	// failure is recorded first, because the recursive call only queues that listing and returns errPending.
-	page, _ := a.findPage(offset) // findObject has just found the outline in the cache.
-	if e := a.find(pageKey{a.partition.ID, page}); e != nil && a.now.Sub(e.doneAt) > retryDelay {
-		a.recordFailure(offset, err)
-		a.reader.removeLocked(e)
-		return a.openObject(offset)
-	}
-	return nil, err
+	return a.loadObject(listed, needsRecords)
 }
 
-// loadIndex returns a listed object with its index, which is the third download.
-func (a *attempt) loadIndex(listed archive.Object) (*object, error) {
-	return loadMetadata(a, indexKey(listed), func(ctx context.Context, store bucket.Store) (*object, int64, error) {
+// loadObject returns a listed object with its index, which is the third download.
+func (a *attempt) loadObject(listed indexKey, needsRecords bool) (*object, error) {
+	isSmall := listed.Size <= minRangeBytes
+	if isSmall && (needsRecords || a.reader.entries[wholeKey(listed.Object)] != nil) {
+		return a.loadWhole(listed.Object)
+	}
+	return loadMetadata(a, listed, func(ctx context.Context, store bucket.Store) (*object, int64, error) {
 		index, err := listed.ReadIndex(ctx, store)
 		if err != nil {
 			return nil, 0, err
 		}
-		o := &object{listed, index, make([]int64, len(index.Blocks)+1)}
-		for i, b := range index.Blocks {
-			o.positions[i+1] = o.positions[i] + archive.BlockHeaderSize + int64(b.Size)
-		}
 		// The decoded index and the positions take about twice the encoded size. The overhead is that of the entry and its key.
 		const overhead = 512
-		return o, 2*index.Size() + overhead, nil
+		return newObject(listed.Object, index), 2*index.Size() + overhead, nil
 	})
+}
+
+// loadWhole returns a small object with its index and its blocks. A quiet partition consists of such objects, and separate requests for
+// their indexes would double the cost of reading it.
+func (a *attempt) loadWhole(listed archive.Object) (*object, error) {
+	r := a.reader
+	blank := entry{key: wholeKey(listed), budget: &r.blocks, bytes: measureFrame(listed.Size)}
+	return loadEntry(a, blank, func(ctx context.Context, store bucket.Store) (*object, int64, error) {
+		frame := protocol.GetFrame(int(listed.Size))
+		index, err := listed.ReadWhole(ctx, store, frame.Bytes())
+		if err != nil {
+			frame.Release()
+			return nil, 0, err
+		}
+		o := newObject(listed, index)
+		o.whole = frame
+		for i := range o.Blocks {
+			r.acceptBlock(o.sliceBlock(i), o.firstOffset(i))
+		}
+		return o, measureFrame(listed.Size), nil
+	})
+}
+
+// sliceBlock returns the batches of a block of a whole object.
+func (o *object) sliceBlock(block int) []byte {
+	return o.whole.Bytes()[o.positions[block]+archive.BlockHeaderSize : o.positions[block+1]]
 }
 
 // findBlock returns the number of the block that has one of the object's offsets.
@@ -210,8 +256,8 @@ func (o *object) firstOffset(block int) int64 {
 	return o.Blocks[block-1].Next
 }
 
-// listAborted returns the aborted transactions that overlap an object's offsets from first up to next. If a transaction was still open
-// when the object was uploaded, listAborted also needs the indexes of the following objects, up to the one with the outcome.
+// listAborted returns the aborted transactions that overlap an object's offsets from first up to next, which must not exceed
+// Chain.StableEnd. For a transaction that is open at the object's end, it also needs the following indexes, up to the one with the marker.
 func (a *attempt) listAborted(o *object, first, next int64) (aborted []archive.Transaction, _ error) {
 	for _, t := range o.Aborted {
 		if t.Last >= first && t.First < next {
@@ -220,26 +266,19 @@ func (a *attempt) listAborted(o *object, first, next int64) (aborted []archive.T
 	}
 
 	undecided := slices.DeleteFunc(slices.Clone(o.Open), func(t archive.Transaction) bool { return t.First >= next })
-	searchedTo := o.End
-	for len(undecided) > 0 && searchedTo < a.partition.Chain.End {
-		later, err := a.openObject(searchedTo)
+	for searchedTo := o.End; len(undecided) > 0; {
+		if searchedTo >= a.partition.Chain.End {
+			return nil, fmt.Errorf("the bucket has no marker for the transaction of producer %d at offset %d", undecided[0].ProducerID, undecided[0].First)
+		}
+		isReadNext := searchedTo == o.End
+		later, err := a.openObject(searchedTo, isReadNext)
 		if err != nil {
 			return nil, err
-		}
-		if later.HasLostOutcomes {
-			break
 		}
 		var newlyAborted []archive.Transaction
 		newlyAborted, undecided = later.decide(undecided, searchedTo)
 		aborted = append(aborted, newlyAborted...)
 		searchedTo = later.End
-	}
-
-	// A log evicts a transaction only after the chain has its outcome. So the remaining transactions were lost with their log, and
-	// count as aborted.
-	for _, t := range undecided {
-		t.Last = searchedTo
-		aborted = append(aborted, t)
 	}
 	return aborted, nil
 }

@@ -1,11 +1,11 @@
 package remotelog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"math/bits"
-	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
@@ -14,16 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-const (
-	// minRangeBytes and maxRangeBytes bound one request for blocks, unless the object ends or a block is larger.
-	minRangeBytes, maxRangeBytes = 1 << 20, 8 << 20
-	// aheadBudget is how many bytes are read ahead for all consumers together. The rest of blockBudget stays free for the
-	// blocks that a consumer is waiting for.
-	aheadBudget = blockBudget * 3 / 4
-	// maxAheadObjects bounds the objects that are read ahead for one consumer. A quiet partition has small objects, each of which
-	// costs two requests.
-	maxAheadObjects = 32
-)
+// minRangeBytes and maxRangeBytes bound one request for the blocks of a consumer that reads on, unless the object ends or a block is larger.
+const minRangeBytes, maxRangeBytes = 1 << 20, 8 << 20
 
 // A Query selects consecutive batches of a chain.
 type Query struct {
@@ -32,9 +24,10 @@ type Query struct {
 	MaxBytes      int
 	// MinOne returns the first batch even if it is larger than MaxBytes, so that a consumer always makes progress (KIP-74).
 	MinOne bool
-	// ReadCommitted fills Result.Aborted. Until must then not exceed the start of the leader's log, because the chain may lack the
-	// outcomes of later transactions.
+	// ReadCommitted fills Result.Aborted. Until must then not exceed Chain.StableEnd.
 	ReadCommitted bool
+	// Allowance is shared by the reads of one fetch. It may be nil if the request reads no other partition.
+	Allowance *Allowance
 }
 
 // A Result has the batches that a Query has selected.
@@ -55,16 +48,22 @@ type Result struct {
 func (r *Reader) Read(out protocol.Records, p *Partition, q Query, waker Waker) (Result, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := &attempt{reader: r, partition: p, waker: waker, now: time.Now()}
+	defer r.startQueuedLocked()
+	allowance := cmp.Or(q.Allowance, new(NewAllowance(math.MaxInt, true)))
+	a := &attempt{reader: r, partition: p, priority: allowance.choosePriority(), waker: waker, now: time.Now()}
 	res, err := a.read(out, q)
 	a.recordFailure(q.Offset, err)
-	r.startQueuedLocked()
-	if errors.Is(err, errPending) {
+	switch {
+	case errors.Is(err, errPending):
+		a.prefetch(q, allowance.take(p, q.MaxBytes))
+		allowance.hasWaited = true
 		return res, nil
-	}
-	if res.Bytes > 0 {
-		ahead := &attempt{reader: r, partition: p, now: a.now}
-		ahead.readAhead(res.Next, q.Until, a.advanceStream(q.Offset, &res))
+	case err != nil:
+		a.forgetListingsAfter(err)
+	case res.Bytes > 0:
+		a.readOn(q, &res, len(res.Records)-len(out), allowance)
+	case q.MaxBytes > 0: // The first batch is cached, but does not fit. It will take the place of other downloads in the next response.
+		allowance.take(p, q.MaxBytes)
 	}
 	return res, err
 }
@@ -85,6 +84,9 @@ func (a *attempt) read(out protocol.Records, q Query) (res Result, err error) {
 	hasSpace := q.MinOne || q.MaxBytes > 0
 	for hasSpace && err == nil && res.Next < q.Until {
 		hasSpace, err = a.readBlock(&res, &q)
+		if res.Bytes > 0 { // The consumer need not wait for the further blocks.
+			a.priority = cacheOnly
+		}
 	}
 	if res.Bytes > 0 { // The consumer gets the batches before an error now, and the error when its next read begins there.
 		return res, nil
@@ -95,43 +97,75 @@ func (a *attempt) read(out protocol.Records, q Query) (res Result, err error) {
 // readBlock adds the batches of the block at res.Next to the result, and reports whether the result has space for another
 // block.
 func (a *attempt) readBlock(res *Result, q *Query) (hasSpace bool, _ error) {
-	o, err := a.openObject(res.Next)
+	o, err := a.openObject(res.Next, forRecords)
 	if err != nil {
 		return false, err
 	}
 	i := o.findBlock(res.Next)
-	e := a.requestBlock(o, i, minRangeBytes)
-	value, err := a.result(e)
+	e, frame, block, err := a.loadBlock(o, i, q)
 	if err != nil {
 		return false, err
 	}
-	frame := value.(*protocol.Frame)
-
 	end := min(o.Blocks[i].Next, q.Until)
-	batches, next := selectBatches(frame.Bytes(), res.Next, end, q.MaxBytes-int(res.Bytes), q.MinOne && res.Bytes == 0)
+	batches, next := selectBatches(block, res.Next, end, q.MaxBytes-int(res.Bytes), q.MinOne && res.Bytes == 0)
 	if len(batches) == 0 {
 		return false, nil
 	}
+
+	frame.Retain() // listAborted may queue a download that displaces the entry.
 	if q.ReadCommitted {
 		aborted, err := a.listAborted(o, res.Next, next)
 		if err != nil {
+			frame.Release()
 			return false, err
 		}
-		// A transaction that began before this block may already be in the result.
-		isListed := func(t archive.Transaction) bool { return t.First < res.Next && slices.Contains(res.Aborted, t) }
-		res.Aborted = append(res.Aborted, slices.DeleteFunc(aborted, isListed)...)
+		res.addAborted(aborted)
 	}
-
 	a.recordSuccess(res.Next, next)
-	frame.Retain()
 	res.Records = append(res.Records, protocol.Range{Bytes: batches, Pin: frame})
 	res.Bytes += int64(len(batches))
 	res.Next = next
 	hasReadBlock := next >= end
-	if hasReadBlock {
-		e.markSpent(a.now)
+	hasReadEntry := hasReadBlock && (o.whole == nil || next >= min(o.End, q.Until))
+	if hasReadEntry && a.reader.entries[e.key] == e {
+		e.moveTo(entrySpent, a.now)
 	}
 	return hasReadBlock && res.Bytes < int64(q.MaxBytes), nil
+}
+
+// loadBlock returns the batches of an object's block, with the entry and the frame that hold them. It fails like attempt.result.
+func (a *attempt) loadBlock(o *object, block int, q *Query) (_ *entry, _ *protocol.Frame, batches []byte, _ error) {
+	if o.whole != nil {
+		return a.reader.entries[wholeKey(o.Object)], o.whole, o.sliceBlock(block), nil
+	}
+	e := a.requestBlock(o, block, q.Until, min(int64(q.MaxBytes), minRangeBytes))
+	value, err := a.result(e)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	frame := value.(*protocol.Frame)
+	return e, frame, frame.Bytes(), nil
+}
+
+// addAborted adds the transactions of the next block to the result. Clients match each entry with one abort marker, so no marker may
+// have two entries, and no two entries of a producer may overlap.
+func (res *Result) addAborted(transactions []archive.Transaction) {
+	earlier := res.Aborted
+	for _, t := range transactions {
+		beginsEarlier := t.First < res.Next
+		if beginsEarlier {
+			// An entry that begins after the producer's last listed marker is new. Usually that marker is the transaction's own, and
+			// nothing remains. But the marker in a gap (see archive.WriteGap) divides a transaction that a later index has as a whole.
+			for _, other := range earlier {
+				if other.ProducerID == t.ProducerID {
+					t.First = max(t.First, other.Last+1)
+				}
+			}
+		}
+		if t.First <= t.Last {
+			res.Aborted = append(res.Aborted, t)
+		}
+	}
 }
 
 // selectBatches returns those of a block's batches that have offsets from first up to end, as far as they fit in maxBytes, and the offset
@@ -170,37 +204,43 @@ func selectBatches(block []byte, first, end int64, maxBytes int, minOne bool) (b
 	return gap, next
 }
 
-// A blockKey is the key of a block in Reader.entries: the ID of the block's object, and the block's first offset.
+// A blockKey is the key of a block in Reader.entries. The replacement of a missing object has the same ID, but may have other blocks.
 type blockKey struct {
-	object int64
-	first  int64
+	object, first int64
+	archive.Block
 }
 
-// requestBlock returns the entry of an object's block, which may be pending. If the cache lacks the block, requestBlock
-// queues the fourth download. That request also gets the following blocks, up to rangeBytes in all, and stops at a block
-// that the cache has.
-func (a *attempt) requestBlock(o *object, block int, rangeBytes int64) *entry {
-	if e := a.find(blockKey{o.ID, o.firstOffset(block)}); e != nil {
+func (o *object) blockKey(block int) blockKey {
+	return blockKey{o.ID, o.firstOffset(block), o.Blocks[block]}
+}
+
+// measureFrame returns the memory that the cache charges for a frame of the given size. A pooled frame has a capacity that is a power
+// of two. The minimum bounds the number of entries, and so of queued downloads.
+func measureFrame(size int64) int64 { return 1 << bits.Len64(uint64(max(size, 16<<10)-1)) }
+
+// requestBlock returns the entry of an object's block, which may be pending, or nil if its download is omitted. If the cache lacks the
+// block, requestBlock queues the fourth download. That request also gets the following blocks below the offset until, up to rangeBytes
+// in all, and stops at a block that the cache has.
+func (a *attempt) requestBlock(o *object, block int, until, rangeBytes int64) *entry {
+	if e := a.find(o.blockKey(block)); e != nil || a.priority == cacheOnly {
 		return e
 	}
 	r := a.reader
 	d := new(download)
 	end := block
-	for ; end < len(o.Blocks); end++ {
-		key := blockKey{o.ID, o.firstOffset(end)}
-		isRangeFull := end > block && o.positions[end+1]-o.positions[block] > rangeBytes
-		if isRangeFull || r.entries[key] != nil {
+	for bytes := int64(0); end < len(o.Blocks) && o.firstOffset(end) < until; end++ {
+		size := int64(o.Blocks[end].Size)
+		bytes += size
+		isRangeFull := end > block && bytes > rangeBytes
+		if isRangeFull || r.entries[o.blockKey(end)] != nil {
 			break
 		}
-		// A pooled frame has a capacity of at least 1 KiB that is a power of two.
-		frameBytes := int64(1) << bits.Len32(uint32(max(o.Blocks[end].Size, 1024)-1))
-		d.entries = append(d.entries, &entry{key: key, budget: &r.blocks, bytes: frameBytes})
+		d.entries = append(d.entries, &entry{key: o.blockKey(end), budget: &r.blocks, bytes: measureFrame(size)})
 	}
 	d.fetch = func(ctx context.Context, store bucket.Store, deliver func(any, int64)) error {
 		return r.downloadBlocks(ctx, store, o, block, end, deliver)
 	}
-	a.enqueue(d)
-	return d.entries[0]
+	return a.enqueue(d)
 }
 
 // downloadBlocks requests the object's blocks from firstBlock up to endBlock, and delivers each block as soon as it is
@@ -217,11 +257,16 @@ func (r *Reader) downloadBlocks(ctx context.Context, store bucket.Store, o *obje
 			frame.Release()
 			return err
 		}
-		trimPlaceholder(frame.Bytes(), record.Offset(o.firstOffset(i)))
-		r.DownloadedBytes.Add(int64(o.Blocks[i].Size))
-		deliver(frame, int64(frame.Cap()))
+		r.acceptBlock(frame.Bytes(), o.firstOffset(i))
+		deliver(frame, measureFrame(int64(o.Blocks[i].Size)))
 	}
 	return nil
+}
+
+// acceptBlock prepares the batches of a verified block, which begins at the offset first, for consumers.
+func (r *Reader) acceptBlock(batches []byte, first int64) {
+	trimPlaceholder(batches, record.Offset(first))
+	r.DownloadedBytes.Add(int64(len(batches)))
 }
 
 // trimPlaceholder makes a block's first batch begin at the block's first offset, if that batch is the placeholder with which
@@ -232,72 +277,5 @@ func trimPlaceholder(block []byte, first record.Offset) {
 		epoch := b.LeaderEpoch()
 		copy(b, record.EmptyBatch(first, b.LastOffset()))
 		b.SetLeaderEpoch(epoch)
-	}
-}
-
-// A stream is a consumer that reads a partition in sequence. The Reader does not know who is calling, so it recognizes a stream by a
-// read that begins where an earlier read has ended.
-type stream struct {
-	// bytes is how much the consumer has read in sequence.
-	bytes  int64
-	readAt time.Time
-}
-
-// A streamKey is a partition and the offset at which a stream is expected to continue.
-type streamKey struct {
-	id   archive.ChainID
-	next int64
-}
-
-// advanceStream records the result of a read at an offset, and returns how many bytes to read ahead. That amount grows with what the
-// consumer has read in sequence, so that a single lookup downloads little. It is at most an equal share of aheadBudget.
-func (a *attempt) advanceStream(offset int64, res *Result) int64 {
-	streams := a.reader.streams
-	key := streamKey{a.partition.ID, offset}
-	s := stream{bytes: streams[key].bytes + res.Bytes, readAt: a.now}
-	delete(streams, key)
-	streams[streamKey{a.partition.ID, res.Next}] = s
-	return min(max(4*s.bytes, minRangeBytes), aheadBudget/int64(len(streams)))
-}
-
-// readAhead queues the downloads for about remainingBytes from an offset on, but not beyond the offset until. It uses only spare capacity,
-// so it delays no other consumer. It ignores errors, which the read that reaches them reports.
-func (a *attempt) readAhead(offset, until, remainingBytes int64) {
-	r := a.reader
-	defer r.startQueuedLocked()
-	rangeBytes := min(max(remainingBytes/4, minRangeBytes), maxRangeBytes) // About four requests then run at once.
-	isFastConsumer := rangeBytes > minRangeBytes
-	mayContinue := func() bool {
-		r.startQueuedLocked() // Whatever stays in the queue after this call is waiting for capacity.
-		hasSpareCapacity := len(r.queue) == 0 && r.blocks.used-r.blocks.spentBytes < aheadBudget
-		return hasSpareCapacity && remainingBytes > 0 && offset < until
-	}
-
-	for n := 0; n < maxAheadObjects && mayContinue(); n++ {
-		listed, err := a.findObject(offset)
-		if err != nil {
-			return
-		}
-		o, err := a.loadIndex(listed)
-		if err != nil { // The index is usually pending. A later call requests the blocks, and this one goes on to the next index.
-			remainingBytes -= listed.Size
-			offset = listed.End
-			continue
-		}
-		for i := o.findBlock(offset); i < len(o.Blocks) && mayContinue(); i++ {
-			a.requestBlock(o, i, rangeBytes)
-			remainingBytes -= int64(o.Blocks[i].Size)
-			offset = o.Blocks[i].Next
-		}
-		if isFastConsumer && o.End < until {
-			a.requestIndex(o.End) // Otherwise the downloads of blocks would pause at the end of this object.
-		}
-	}
-}
-
-// requestIndex requests the index of the object that has an offset.
-func (a *attempt) requestIndex(offset int64) {
-	if listed, err := a.findObject(offset); err == nil {
-		_, _ = a.loadIndex(listed) // The read that needs the index reports any error.
 	}
 }

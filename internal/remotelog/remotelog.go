@@ -7,14 +7,18 @@
 //  3. The object's index (loadIndex) has the position of the block with the offset.
 //  4. The block (requestBlock) has the batches. One ranged request downloads it together with the following blocks.
 //
+// For a small object, one request replaces the last two steps (loadWhole).
+//
 // All four are entries of one cache. An attempt to read takes them from the cache in that order. At the first entry that is absent, it
 // queues the download, registers its Waker, and returns errPending. When the download ends, the caller is woken and makes a new attempt
-// from the beginning, which gets one step further. A cold read therefore takes five attempts, and no attempt ever waits.
+// from the beginning, which gets one step further. A cold read therefore takes five attempts, and no attempt ever waits. A prefetch
+// makes the same attempts in the background, so the read completes even if the fetch has responded with other partitions meanwhile.
 //
 // Invariants:
 //
 //   - Reader.Read never waits for the bucket. Downloads run in the background, and outlast the request that began them.
 //   - An offset is either served from a verified block, or fails. No offset is skipped because of an error.
+//   - A block that no consumer has read yet is dropped only for a consumer that is waiting, or after a long time; see priority.
 //   - The cached blocks take at most blockBudget bytes, however many consumers there are, unless a single batch is larger.
 package remotelog
 
@@ -63,13 +67,18 @@ type Reader struct {
 
 	// mu guards the following fields, and every entry and download. It is never held while waiting for the bucket.
 	mu sync.Mutex
-	// entries is the cache. Its keys have the types outlineKey, pageKey, indexKey and blockKey.
+	// entries is the cache. Its keys have the types outlineKey, pageKey, indexKey, wholeKey and blockKey.
 	entries map[any]*entry
 	// blocks is the budget of the blocks, and metadata is the budget of the outlines, pages and indexes.
 	blocks, metadata budget
-	// queue has the downloads that have not started, oldest first. running counts the downloads that have.
-	queue   []*download
-	running int
+	// The queues have the downloads that have not started, oldest first. running counts the downloads that have.
+	urgentQueue, backgroundQueue []*download
+	running                      int
+	// prefetches has the prefetches that wait for a download, and resumable has those of them whose download has ended.
+	prefetches map[streamKey]*prefetch
+	resumable  []*prefetch
+	// generation is the last outline.generation.
+	generation int64
 	// timer calls tidy. It is nil while the cache is empty.
 	timer   *time.Timer
 	streams map[streamKey]stream
@@ -82,7 +91,7 @@ func New(getStore func() (bucket.Store, error), logger *slog.Logger) *Reader {
 	r := &Reader{
 		getStore: getStore, logger: logger,
 		entries: make(map[any]*entry), blocks: budget{limit: blockBudget}, metadata: budget{limit: metadataBudget},
-		streams: make(map[streamKey]stream), faults: make(map[archive.ChainID]*Fault),
+		streams: make(map[streamKey]stream), prefetches: make(map[streamKey]*prefetch), faults: make(map[archive.ChainID]*Fault),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
@@ -110,12 +119,13 @@ var errSlow = fmt.Errorf("a listing or download from the bucket has not finished
 type attempt struct {
 	reader    *Reader
 	partition *Partition
-	// waker is nil if the attempt only reads ahead, because no consumer waits for those downloads yet.
-	waker Waker
-	now   time.Time
+	priority  priority
+	// waker is nil if the attempt only reads ahead, because no consumer waits for those downloads yet. isWaiting is set once the
+	// attempt has registered its waker with a download.
+	waker     Waker
+	isWaiting bool
+	now       time.Time
 }
-
-func (a *attempt) isReadingAhead() bool { return a.waker == nil }
 
 // A signal is the Waker of a goroutine that blocks in await.
 type signal chan struct{}
@@ -133,11 +143,15 @@ func (r *Reader) await(ctx context.Context, p *Partition, offset int64, try func
 	woken := make(signal, 1)
 	for {
 		r.mu.Lock()
-		a := &attempt{reader: r, partition: p, waker: woken, now: time.Now()}
+		a := &attempt{reader: r, partition: p, priority: urgent, waker: woken, now: time.Now()}
 		err := try(a)
 		a.recordFailure(offset, err)
+		wasOutdated := a.forgetListingsAfter(err)
 		r.startQueuedLocked()
 		r.mu.Unlock()
+		if wasOutdated {
+			continue
+		}
 		if !errors.Is(err, errPending) {
 			return err
 		}
@@ -215,6 +229,13 @@ func (r *Reader) Faults() (faults []Fault) {
 	}
 	slices.SortFunc(faults, func(a, b Fault) int { return strings.Compare(a.Partition.Topic, b.Partition.Topic) })
 	return faults
+}
+
+// ForgetFault ends a fault whose cause is known to be gone, without waiting for a consumer to read its offset.
+func (r *Reader) ForgetFault(f Fault) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.faults, f.Partition.ID)
 }
 
 func isCorrupt(err error) bool {

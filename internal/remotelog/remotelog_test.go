@@ -30,7 +30,7 @@ const (
 // A distantStore delays each read.
 type distantStore struct {
 	bucket.Store
-	latency atomic.Int64
+	latency, gets atomic.Int64
 }
 
 func (s *distantStore) wait(ctx context.Context) error {
@@ -45,6 +45,7 @@ func (s *distantStore) GetRange(ctx context.Context, key string, position, size 
 	if err := s.wait(ctx); err != nil {
 		return nil, err
 	}
+	s.gets.Add(1)
 	return s.Store.GetRange(ctx, key, position, size)
 }
 
@@ -146,7 +147,7 @@ func TestOneRecordCostsFewRequests(t *testing.T) {
 		if got := f.reader.DownloadedBytes.Load(); got > 2*minRangeBytes {
 			t.Errorf("downloaded %d bytes", got)
 		}
-		time.Sleep(idleTime + time.Second)
+		time.Sleep(metadataIdleTime + time.Second)
 		if f.reader.timer != nil || f.reader.blocks.used+f.reader.metadata.used != 0 {
 			t.Errorf("an idle reader keeps %d entries", len(f.reader.entries))
 		}
@@ -198,6 +199,98 @@ func TestStalledDownloadIsAFaultUntilItArrives(t *testing.T) {
 		})
 		if faults := f.reader.Faults(); len(faults) > 0 {
 			t.Errorf("got the faults %v", faults)
+		}
+	})
+}
+
+// fetch makes one pass over partitions like a fetch session with the Java consumer's limits, and returns the bytes of the response. The
+// partitions are parts of the fixture's chain. Each is the range that remains to be read, and moves to the back when it returns records.
+func (f *fixture) fetch(partitions *[]archive.Range, waker Waker) (bytes int64) {
+	const partitionBytes, responseBytes = 1 << 20, 50 << 20
+	allowance := NewAllowance(responseBytes, len(*partitions)*partitionBytes <= responseBytes)
+	var front, back []archive.Range
+	for _, p := range *partitions {
+		maxBytes := int(min(partitionBytes, max(responseBytes-bytes, 0)))
+		res, err := f.reader.Read(nil, f.partition, Query{Offset: p.First, Until: p.End, MaxBytes: maxBytes, MinOne: bytes == 0, Allowance: &allowance}, waker)
+		if err != nil {
+			f.t.Error(err)
+		}
+		res.Records.Unpin()
+		bytes += res.Bytes
+		if res.Bytes == 0 {
+			front = append(front, p)
+		} else if res.Next < p.End {
+			back = append(back, archive.Range{First: res.Next, End: p.End})
+		}
+	}
+	*partitions = append(front, back...)
+	return bytes
+}
+
+// consumeAt reads the partitions to their ends at a rate in bytes per second.
+func (f *fixture) consumeAt(partitions []archive.Range, rate int64) {
+	woken := make(signal, 1)
+	for len(partitions) > 0 && !f.t.Failed() {
+		if bytes := f.fetch(&partitions, woken); bytes > 0 {
+			time.Sleep(time.Duration(bytes * int64(time.Second) / rate))
+			continue
+		}
+		select {
+		case <-woken:
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}
+
+// The partitions together are larger than the cache, and so is what the consumers request in one fetch each.
+func TestSlowConsumersCauseNoRepeatedDownloads(t *testing.T) {
+	const partitionCount, length = 100, 8
+	for _, consumerCount := range []int{1, 10} {
+		for _, rate := range []int64{300_000, 5_000_000} {
+			withChain(t, partitionCount, length, func(f *fixture) {
+				assignments := make([][]archive.Range, consumerCount)
+				for i := range int64(partitionCount) {
+					assigned := &assignments[int(i)%consumerCount]
+					*assigned = append(*assigned, archive.Range{First: i * length, End: (i + 1) * length})
+				}
+				const total = partitionCount * length * batchSize
+				processingTime := time.Duration(total / int64(consumerCount) * int64(time.Second) / rate)
+				f.expectWithin(processingTime+processingTime/10+2*time.Second, func() error {
+					var wg sync.WaitGroup
+					for _, assigned := range assignments {
+						wg.Go(func() { f.consumeAt(assigned, rate) })
+					}
+					wg.Wait()
+					return nil
+				})
+				if got := f.reader.DownloadedBytes.Load(); got > total*11/10 {
+					t.Errorf("%d consumers at %d bytes per second: downloaded %d bytes to serve %d", consumerCount, rate, got, total)
+				}
+			})
+		}
+	}
+}
+
+// The fetch does not wait, as if another partition had records.
+func TestEveryFetchOfASlowConsumerHasRecords(t *testing.T) {
+	for _, shape := range [][2]int{{3, 10}, {30, 1}} {
+		withChain(t, shape[0], shape[1], func(f *fixture) {
+			partitions := []archive.Range{{End: 30}}
+			f.fetch(&partitions, make(signal, 1))
+			for len(partitions) > 0 {
+				time.Sleep(5 * time.Minute)
+				if rest := partitions[0]; f.fetch(&partitions, make(signal, 1)) < min(rest.End-rest.First, 2)*batchSize {
+					t.Fatalf("a fetch at offset %d has too few records", rest.First)
+				}
+			}
+		})
+	}
+}
+
+func TestSmallObjectCostsOneRequest(t *testing.T) {
+	withChain(t, 100, 1, func(f *fixture) {
+		if err := f.consume(0, 100); err != nil || f.store.gets.Load() != 100 {
+			t.Errorf("got %d requests and the error %v", f.store.gets.Load(), err)
 		}
 	})
 }

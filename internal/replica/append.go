@@ -93,6 +93,12 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}
+	if !l.hasAbortedLost {
+		if err := p.abortLostTransactionsLocked(l, 0); err != nil {
+			p.checkLogFailureLocked()
+			return Appended{}, err
+		}
+	}
 	a, err := p.log.AppendLeader(v.Bytes, l.Epoch, commitlog.AppendOptions{
 		Origin: commitlog.OriginClient, Verified: o.Verified, MayOvertake: o.MayOvertake,
 	})

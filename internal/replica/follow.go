@@ -117,7 +117,7 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 	}
 	moved := isr.UpdateFollowerHighWatermark(p.log, data.HighWatermark)
 	if start := min(data.LogStart, p.log.HighWatermark()); start > p.log.Start() {
-		if err := p.log.SetStart(start); err != nil {
+		if err := p.log.SetStart(p.limitEviction(start)); err != nil {
 			return err
 		}
 		moved = true
@@ -191,8 +191,12 @@ func predatesUncleanElection(log *commitlog.Log, o record.Offset, mp *metadata.P
 }
 
 // TruncateFullyAndStartAt deletes all records and restarts the log at the given offset, the leader's log start
-// offset. It blocks until the change is durable. It fails like TruncateDiverging.
+// offset. It blocks until the change is durable. It fails like TruncateDiverging, and while the log has records that tiered
+// storage lacks.
 func (p *Partition) TruncateFullyAndStartAt(epoch record.LeaderEpoch, at record.Offset) error {
+	if onlyCopy := p.FindOnlyCopy(); !onlyCopy.IsEmpty() {
+		return fmt.Errorf("tiered storage lacks %s, so this replica keeps its log until it has uploaded them again", onlyCopy)
+	}
 	return p.truncate(epoch, func(log *commitlog.Log) error { return log.TruncateFully(at) })
 }
 

@@ -18,6 +18,8 @@ type leader struct {
 	confirmed isr.Round
 	// txnEnd is the offset after this leader's last transactional batch, marker or record of the transaction log.
 	txnEnd record.Offset
+	// hasAbortedLost is set once abortLostTransactionsLocked has succeeded in this epoch.
+	hasAbortedLost bool
 }
 
 func (*leader) clientError() error { return nil }
@@ -26,6 +28,7 @@ func (*leader) clientError() error { return nil }
 func (p *Partition) beginLeadershipLocked(l *leader) {
 	p.leaderships.Add(1)
 	l.Begin(&p.state, p.log, time.Now())
+	_ = p.abortLostTransactionsLocked(l, 0) // After an error, the next append tries again.
 	p.advanceHighWatermarkLocked(l)
 }
 

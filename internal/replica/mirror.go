@@ -96,7 +96,7 @@ func (p *Partition) AbortMirrored(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	for _, marker := range BuildAbortMarkers(p.log, l.Epoch, now) {
+	for _, marker := range p.BuildAbortMarkers(p.log, l.Epoch, now) {
 		if len(p.state.ISRState.ISR) < p.minISRLocked() {
 			return protocol.ErrNotEnoughReplicas
 		}
@@ -107,19 +107,23 @@ func (p *Partition) AbortMirrored(now time.Time) error {
 	return nil
 }
 
-// BuildAbortMarkers returns a marker for each open transaction of a log, at consecutive offsets from its end.
-func BuildAbortMarkers(log *commitlog.Log, epoch record.LeaderEpoch, now time.Time) (markers []record.Batch) {
-	for _, s := range log.Producers() {
+// BuildAbortMarkers returns a marker for each open transaction of the partition, at consecutive offsets from the end of its log. That
+// includes the transactions that only tiered storage has.
+func (p *Partition) BuildAbortMarkers(log *commitlog.Log, epoch record.LeaderEpoch, now time.Time) (markers []record.Batch) {
+	for _, s := range append(p.listLostTransactions(log, 0), log.Producers()...) {
 		if s.TxnStart < 0 {
 			continue
 		}
-		b := record.Marker{
-			Type: record.Abort, CoordinatorEpoch: max(s.CoordinatorEpoch, 0), ProducerID: s.ID, ProducerEpoch: s.Epoch,
-			Timestamp: now.UnixMilli(),
-		}.Batch()
+		b := buildAbortMarker(s, now)
 		b.SetBaseOffset(log.End() + record.Offset(len(markers)))
 		b.SetLeaderEpoch(epoch)
 		markers = append(markers, b)
 	}
 	return markers
+}
+
+func buildAbortMarker(s commitlog.ProducerState, now time.Time) record.Batch {
+	return record.Marker{
+		Type: record.Abort, CoordinatorEpoch: max(s.CoordinatorEpoch, 0), ProducerID: s.ID, ProducerEpoch: s.Epoch, Timestamp: now.UnixMilli(),
+	}.Batch()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/remotelog"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
@@ -28,6 +29,8 @@ type ReadParams struct {
 	Client *ClientLocation
 	// SkipCache reads from the files even if the tail ring has the batches, so that the result pins no memory.
 	SkipCache bool
+	// Downloads is shared by the partitions of one fetch, or is nil. It applies to an offset in tiered storage.
+	Downloads *remotelog.Allowance
 }
 
 // ReadResult is the fetch result for one partition. Its records are pinned: the caller must send or unpin every
@@ -80,7 +83,6 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		LastStable: p.lastStableLocked(), LogStart: p.visibleStart(log.Start()),
 	}
 	end := log.End()
-	_, isLeader := p.role.(*leader)
 	isLeaderless := p.state.Leader == metadata.NoLeader
 	if res.PreferredReplica, res.HasPreferredReplica = p.preferredReadReplicaLocked(r); res.HasPreferredReplica {
 		p.mu.Unlock()
@@ -99,7 +101,7 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		return ReadResult{}, protocol.ErrNotLeaderOrFollower
 	}
 	if p.isEvicted(log, r.Offset) {
-		return p.readRemote(res, log, r, isLeader)
+		return p.readRemote(res, log, r)
 	}
 	if r.LastFetchedEpoch >= 0 {
 		epoch, endOffset := log.EpochEnd(r.LastFetchedEpoch)
@@ -119,7 +121,7 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	}
 	err = p.readRecords(&res, log, r, maxOffset)
 	if err != nil && p.isEvicted(log, r.Offset) { // The offset was evicted during the read.
-		return p.readRemote(res, log, r, isLeader)
+		return p.readRemote(res, log, r)
 	}
 	// The Java consumer treats CORRUPT_MESSAGE as fatal, so clients get a retriable error while a repair may succeed.
 	if errors.Is(err, protocol.ErrCorruptMessage) && p.repairState(log) != RepairImpossible {
@@ -201,6 +203,16 @@ type OffsetAt struct {
 func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (
 	OffsetAt, error,
 ) {
+	return p.listOffset(timestamp, current, readCommitted, false)
+}
+
+// EstimateOffset is like ListOffset, but a lookup by time makes no request to the bucket. If its result may be an evicted record, the
+// offset and the timestamp are estimated from the metadata.
+func (p *Partition) EstimateOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (OffsetAt, error) {
+	return p.listOffset(timestamp, current, readCommitted, true)
+}
+
+func (p *Partition) listOffset(timestamp int64, current record.LeaderEpoch, readCommitted, estimatesEvicted bool) (OffsetAt, error) {
 	if c := p.config.Load(); c.isRestoring {
 		return OffsetAt{}, c.copyErr
 	}
@@ -213,7 +225,7 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 	}
 	l := p.role.(*leader) // no other role is readable without AllowFollower
 	log := p.log
-	v := visibleRange{end: p.log.HighWatermark(), epoch: l.Epoch}
+	v := visibleRange{end: p.log.HighWatermark(), epoch: l.Epoch, estimatesEvicted: estimatesEvicted}
 	v.highWatermarkLags = v.end < l.Start
 	if readCommitted {
 		v.end = p.lastStableLocked()
@@ -260,6 +272,8 @@ type visibleRange struct {
 	epoch record.LeaderEpoch
 	// highWatermarkLags reports that the high watermark is still below the leader epoch start offset.
 	highWatermarkLags bool
+	// estimatesEvicted is set for Partition.EstimateOffset.
+	estimatesEvicted bool
 }
 
 // latest returns the end of the visible range.

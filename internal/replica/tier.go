@@ -61,6 +61,11 @@ func (p *Partition) tier() *protocol.ArchiveRecordChain {
 	return p.replicas.store.Image().Tier(p.TopicID, p.Index)
 }
 
+// progress returns the committed state in this node's image. Unlike tier, it decodes the whole record.
+func (p *Partition) progress() archive.Progress {
+	return archive.ProgressOf(p.replicas.store.Image().Archive(p.TopicID, p.Index))
+}
+
 // Remote returns the partition's committed state in tiered storage, or nil. It does not block.
 func (p *Partition) Remote() *remotelog.Partition {
 	img := p.replicas.store.Image()
@@ -70,7 +75,7 @@ func (p *Partition) Remote() *remotelog.Partition {
 	}
 	return &remotelog.Partition{
 		Topic: p.Topic, ID: archive.ChainID{Backup: img.Backup().Id, Topic: p.TopicID, Partition: p.Index, Number: chain.Number},
-		Chain: archive.Chain(*chain), Predecessors: img.Backup().Predecessors,
+		Chain: archive.ChainOf(*chain), Predecessors: img.Backup().Predecessors,
 	}
 }
 
@@ -111,7 +116,57 @@ func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 		_, end := p.Bounds()
 		tier.EvictBelow = min(tier.EvictBelow, end-1)
 	}
+	tier.EvictBelow = p.limitEviction(tier.EvictBelow)
 	return tier, true
+}
+
+// FindOnlyCopy returns the first offsets that the bucket is known to lack, and that this replica can upload again. The result is empty if
+// there are none. The replica keeps those offsets until an upload has been reported.
+func (p *Partition) FindOnlyCopy() archive.Range {
+	committed := p.progress()
+	if committed.Missing == "" {
+		return archive.Range{}
+	}
+	return committed.FindMissing(p.FindUploadable())
+}
+
+// FindUploadable returns the offsets in which the local log is known to equal the chain.
+func (p *Partition) FindUploadable() archive.Range {
+	log, mp := p.Log(), p.applied.Load()
+	if log == nil || mp == nil {
+		return archive.Range{}
+	}
+	// A leader has compared its log with the chain. A follower may have missed an unclean election, and have other records.
+	start := log.Start()
+	if mp.Leader != p.replicas.store.Self() && predatesUncleanElection(log, start, mp) {
+		return archive.Range{}
+	}
+	return archive.Range{First: int64(start), End: int64(log.HighWatermark())}
+}
+
+// limitEviction lowers a new start of the local log, so that the log keeps the records that the bucket lacks.
+func (p *Partition) limitEviction(start record.Offset) record.Offset {
+	if p.tier() == nil {
+		return start
+	}
+	isOpening := p.applied.Load() == nil || p.Log() == nil
+	if isOpening { // FindOnlyCopy does not see the log yet.
+		return min(start, p.Start())
+	}
+	if onlyCopy := p.FindOnlyCopy(); !onlyCopy.IsEmpty() {
+		return min(start, record.Offset(onlyCopy.First))
+	}
+	return start
+}
+
+// DescribeEviction returns what the leader reports to the controller about its local log. It may read an index of the log.
+func (p *Partition) DescribeEviction(log *commitlog.Log) archive.Eviction {
+	local := log.BoundEvictedTimestamps()
+	committed := p.progress()
+	e := archive.Eviction{LeaderStart: int64(local.To), MaxTimestamp: committed.MaxTimestampBelow(int64(local.To)), HighestStart: int64(local.To)}
+	// The log knows the timestamps of its own evictions, and the metadata those of the earlier ones.
+	e.MaxTimestamp = min(e.MaxTimestamp, max(local.Max, committed.MaxTimestampBelow(int64(local.From))))
+	return e
 }
 
 // followTierStart raises the log's start to the chain's start without waiting for the next pass of retention, so that a
@@ -182,18 +237,21 @@ func (p *Partition) planRemoteRead(log *commitlog.Log, offset record.Offset) (_ 
 
 // readRemote completes the result of a fetch at an evicted offset with what the cache has, and does not wait. If the records
 // are still being downloaded, the fetch waits in its long poll until remotelog calls Wake.
-//
-// Only the leader reads from the bucket, so a follower sends the consumer there.
-func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams, isLeader bool) (ReadResult, error) {
-	if !isLeader {
-		return ReadResult{}, protocol.ErrNotLeaderOrFollower
-	}
+func (p *Partition) readRemote(res ReadResult, log *commitlog.Log, r ReadParams) (ReadResult, error) {
 	remote, until, err := p.planRemoteRead(log, r.Offset)
 	if err != nil {
 		res.LogStart = p.Start()
 		return res, err
 	}
-	q := remotelog.Query{Offset: int64(r.Offset), Until: until, MaxBytes: r.MaxBytes, MinOne: r.MinOne, ReadCommitted: r.ReadCommitted}
+	if r.ReadCommitted { // This matters only after the loss of a log, until the abort markers are uploaded.
+		until = min(until, remote.Chain.StableEnd)
+	}
+	if int64(r.Offset) >= until {
+		return res, nil
+	}
+	q := remotelog.Query{
+		Offset: int64(r.Offset), Until: until, MaxBytes: r.MaxBytes, MinOne: r.MinOne, ReadCommitted: r.ReadCommitted, Allowance: r.Downloads,
+	}
 	found, err := p.replicas.remote.Read(res.Records, remote, q, p)
 	res.Records, res.Bytes = found.Records, found.Bytes
 	res.More = true // Later records exist, so a fetch that has any records need not wait for fetch.min.bytes.
@@ -251,7 +309,7 @@ func (p *Partition) findOffset(log *commitlog.Log, v visibleRange, timestamp int
 			continue
 		}
 
-		if tiered, err := p.findInTier(log, remote, localStart, timestamp, local); tiered.Found || err != nil {
+		if tiered, err := p.findInTier(log, remote, localStart, timestamp, local, v.estimatesEvicted); tiered.Found || err != nil {
 			return tiered, err
 		}
 		return local, localErr
@@ -260,6 +318,7 @@ func (p *Partition) findOffset(log *commitlog.Log, v visibleRange, timestamp int
 
 // findInTier returns the result of a lookup in the chain, if that takes precedence over the local log's result. Otherwise it finds nothing.
 func (p *Partition) findInTier(log *commitlog.Log, remote *remotelog.Partition, localStart record.Offset, timestamp int64, local OffsetAt,
+	estimates bool,
 ) (OffsetAt, error) {
 	chain := remote.Chain
 	start, end := record.Offset(chain.Start), record.Offset(chain.End)
@@ -271,9 +330,32 @@ func (p *Partition) findInTier(log *commitlog.Log, remote *remotelog.Partition, 
 	case timestamp == protocol.EarliestPendingUploadTimestamp && log.End() > 0: // Kafka finds nothing in a log that never had a record.
 		return OffsetAt{Found: true, Offset: end, Timestamp: record.NoTimestamp, Epoch: log.EpochFor(end)}, nil
 	case protocol.IsRecordLookup(timestamp) && start < localStart:
-		return p.searchRemote(remote, int64(min(localStart, end)), timestamp, local)
+		until := int64(min(localStart, end))
+		wanted := timestamp
+		if timestamp == protocol.MaxTimestamp {
+			wanted = local.Timestamp
+		}
+		switch newestEvicted := p.DescribeEviction(log).MaxTimestamp; {
+		case newestEvicted < wanted:
+		case estimates && timestamp >= 0:
+			return estimateEvicted(chain, until, newestEvicted, timestamp), nil
+		default:
+			return p.searchRemote(remote, until, timestamp, local)
+		}
 	}
 	return OffsetAt{}, nil
+}
+
+// estimateEvicted returns the offset that a timestamp would have if the evicted records, which end at the offset until, had been
+// written at a steady rate up to the time newest.
+func estimateEvicted(chain archive.Chain, until, newest, timestamp int64) OffsetAt {
+	found := OffsetAt{Found: until > chain.Start, Offset: record.Offset(chain.Start), Timestamp: chain.FirstTimestamp, Epoch: record.NoLeaderEpoch}
+	if timestamp > chain.FirstTimestamp {
+		share := float64(timestamp-chain.FirstTimestamp) / float64(newest-chain.FirstTimestamp)
+		found.Offset += record.Offset(share * float64(until-1-chain.Start))
+		found.Timestamp = timestamp
+	}
+	return found
 }
 
 // searchRemote searches the evicted records, which end at the offset until. A match has a lower offset than the local
@@ -321,7 +403,7 @@ func (r *Replicas) divergesFromTier(p *Partition, log *commitlog.Log, mp *metada
 	defer p.mu.Unlock()
 	l, leads := p.role.(*leader)
 	alreadyLeads := leads && l.Epoch == mp.LeaderEpoch
-	return !alreadyLeads && DivergesFromChain(log, archive.Chain(*chain))
+	return !alreadyLeads && DivergesFromChain(log, archive.ChainOf(*chain))
 }
 
 // restartAtTier replaces a log for which divergesFromTier holds with an empty log at the chain's end. That takes two calls
@@ -348,4 +430,64 @@ func (r *Replicas) restartAtTier(p *Partition, log *commitlog.Log) bool {
 		r.markOffline(p, failed, "failed to restart the log at the end of tiered storage", err)
 	}
 	return err == nil
+}
+
+// listLostTransactions returns the transactions that are open in the committed chain, but that the log would never end, because it has
+// lost their records. The caller may know that the chain has the markers of all transactions that the log began below the offset
+// settledBelow, and otherwise passes 0.
+func (p *Partition) listLostTransactions(log *commitlog.Log, settledBelow int64) (lost []commitlog.ProducerState) {
+	chain := p.tier()
+	if chain == nil || len(chain.Open) == 0 {
+		return nil
+	}
+	known := make(map[record.ProducerID]commitlog.ProducerState)
+	for _, s := range log.Producers() {
+		known[s.ID] = s
+	}
+	for _, t := range archive.ChainOf(*chain).Open.Items() {
+		s, isKnown := known[record.ProducerID(t.ProducerID)]
+		isOpenInLog := isKnown && s.TxnStart >= 0
+		mayHaveMarkerInLog := isKnown && t.First >= settledBelow
+		if isOpenInLog || mayHaveMarkerInLog {
+			continue
+		}
+		s.ID, s.Epoch, s.TxnStart = record.ProducerID(t.ProducerID), max(s.Epoch, record.ProducerEpoch(t.ProducerEpoch)), record.Offset(t.First)
+		lost = append(lost, s)
+	}
+	return lost
+}
+
+// abortLostTransactionsLocked appends an abort marker for each result of listLostTransactions. A leader accepts no records until that has
+// succeeded, because the marker of a producer's next transaction would otherwise decide the lost one too.
+//
+// A mirror or a restore must keep the offsets of its source, and copies the markers from there instead.
+func (p *Partition) abortLostTransactionsLocked(l *leader, settledBelow int64) error {
+	if p.CheckNotBeingCopied() == nil {
+		for _, s := range p.listLostTransactions(p.log, settledBelow) {
+			a, err := p.log.AppendLeader(buildAbortMarker(s, time.Now()), l.Epoch, commitlog.AppendOptions{Origin: commitlog.OriginCoordinator})
+			if err != nil {
+				return err
+			}
+			l.txnEnd = a.Last + 1
+			l.recordAppend(p, a.First)
+			p.replicas.logger.Warn("aborted a transaction in tiered storage, because the log has lost its outcome",
+				"topic", p.Topic, "partition", p.Index, "producer_id", s.ID, "first_offset", s.TxnStart)
+		}
+	}
+	l.hasAbortedLost = true
+	return nil
+}
+
+// AbortLostTransactions ends the transactions that the chain has, and that the log has lost in a way that was not evident at the election,
+// as in a salvage. The log's last stable offset must have been settledBelow before an upload that has since reached the high watermark.
+// It fails if this replica does not lead in the epoch (see Partition), and like commitlog.Log.AppendLeader.
+func (p *Partition) AbortLostTransactions(epoch record.LeaderEpoch, settledBelow int64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l, err := p.localLeaderLocked(epoch)
+	if err != nil {
+		return err
+	}
+	defer p.advanceHighWatermarkLocked(l)
+	return p.abortLostTransactionsLocked(l, settledBelow)
 }

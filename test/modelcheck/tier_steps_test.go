@@ -180,7 +180,7 @@ func (m *tierModel) evict(r *tierReplica) bool {
 		ceiling = r.chain().End
 	case !m.follows("committed-upload"):
 		if extension, ok := r.request.change.(archive.ExtendTier); ok {
-			ceiling = max(ceiling, extension.Link.StableEnd)
+			ceiling = max(ceiling, r.chain().Extend(extension.Link).StableEnd)
 		}
 	}
 	r.log.start++

@@ -27,8 +27,10 @@ type PartitionRecovery struct {
 	// NeedsElection is set if it has no leader. The records that only the Unavailable replicas had are then lost.
 	NeedsElection bool    `json:"needs_election"`
 	Unavailable   []int32 `json:"unavailable"` // the brokers that are down or have no readable log
-	Recovered     bool    `json:"recovered"`
-	Error         string  `json:"error,omitempty"` // why it cannot be recovered
+	// TieredEnd is the offset below which the records are in tiered storage, where they survive the loss of every log. It is 0 if there are none.
+	TieredEnd int64  `json:"tiered_end,omitempty"`
+	Recovered bool   `json:"recovered"`
+	Error     string `json:"error,omitempty"` // why it cannot be recovered
 
 	err error
 }
@@ -84,6 +86,7 @@ func PlanRecovery(ctx context.Context, adm Client, partitions []PartitionState, 
 	if err := planner.findCorruptReplicas(ctx); err != nil {
 		return nil, err
 	}
+	tiers, _ := DescribeTiers(ctx, adm) // Without the result, the plan only overstates the loss.
 	r := &Recovery{Partitions: []PartitionRecovery{}}
 	for i := range partitions {
 		state := &partitions[i]
@@ -93,7 +96,7 @@ func PlanRecovery(ctx context.Context, adm Client, partitions []PartitionState, 
 		}
 		p := PartitionRecovery{
 			Topic: state.Topic, Partition: state.Partition, NeedsElection: state.IsOffline() && opt.Broker == nil,
-			Replicas: []*Salvage{}, Unavailable: []int32{},
+			Replicas: []*Salvage{}, Unavailable: []int32{}, TieredEnd: tiers[state.Topic][state.Partition].End,
 		}
 		p.fail(planner.plan(ctx, &p, brokers))
 		r.Partitions = append(r.Partitions, p)

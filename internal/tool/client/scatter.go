@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // withStepDeadline bounds one step of a call by the client's retry timeout. The step leaves a quarter of the time of ctx
@@ -324,26 +325,40 @@ func locateCoordinators(keyType int8) func(context.Context, Client, []string) (m
 func ListLeaderOffsets(ctx context.Context, adm Client, partitions []health.PartitionID, timestamp func(topic string) int64,
 	isolation int8,
 ) (kadm.ListedOffsets, error) {
+	return listLeaderOffsets(ctx, adm, partitions, timestamp, protocol.ListOffsetsRequest{IsolationLevel: isolation})
+}
+
+// EstimateLeaderOffsets is ListLeaderOffsets for monitoring. It causes no request to the bucket of tiered storage, and instead
+// returns estimates for evicted records. Apache Kafka returns exact results.
+func EstimateLeaderOffsets(ctx context.Context, adm Client, partitions []health.PartitionID, timestamp func(topic string) int64) (kadm.ListedOffsets, error) {
+	return listLeaderOffsets(ctx, adm, partitions, timestamp, protocol.ListOffsetsRequest{EstimateEvicted: true})
+}
+
+// listLeaderOffsets implements ListLeaderOffsets, with requests that have the options of the template.
+func listLeaderOffsets(ctx context.Context, adm Client, partitions []health.PartitionID, timestamp func(topic string) int64,
+	template protocol.ListOffsetsRequest,
+) (kadm.ListedOffsets, error) {
 	query := func(ctx context.Context, leader Broker, partitions []health.PartitionID) (map[health.PartitionID]outcome[kadm.ListedOffset], error) {
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.IsolationLevel = isolation
+		req := template
+		req.ReplicaId = -1
+		req.TimeoutMs = kmsg.NewListOffsetsRequest().TimeoutMillis
 		for topic, indexes := range groupByTopic(partitions) {
-			t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+			t := protocol.ListOffsetsRequestListOffsetsTopic{Name: topic}
 			for _, index := range indexes {
-				p := kmsg.NewListOffsetsRequestTopicPartition()
-				p.Partition, p.Timestamp = index, timestamp(topic)
-				t.Partitions = append(t.Partitions, p)
+				t.Partitions = append(t.Partitions, protocol.ListOffsetsRequestListOffsetsPartition{
+					PartitionIndex: index, CurrentLeaderEpoch: -1, Timestamp: timestamp(topic),
+				})
 			}
 			req.Topics = append(req.Topics, t)
 		}
-		resp, err := req.RequestWith(ctx, adm.ToBroker(leader))
-		if err != nil {
+		var resp protocol.ListOffsetsResponse
+		if err := sendExtended(ctx, adm.ToBroker(leader), &req, &resp); err != nil {
 			return nil, err
 		}
 		outcomes := make(map[health.PartitionID]outcome[kadm.ListedOffset], len(partitions))
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				outcomes[health.PartitionID{Topic: t.Topic, Partition: p.Partition}] = outcome[kadm.ListedOffset]{
+				outcomes[health.PartitionID{Topic: t.Name, Partition: p.PartitionIndex}] = outcome[kadm.ListedOffset]{
 					kadm.ListedOffset{Offset: p.Offset, Timestamp: p.Timestamp, LeaderEpoch: p.LeaderEpoch}, kerr.ErrorForCode(p.ErrorCode),
 				}
 			}

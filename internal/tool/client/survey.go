@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
@@ -65,7 +64,8 @@ func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 			return nil, err
 		}
 	}
-	if err := incomplete.Absorb(s.findOldest(ctx, adm, PartitionsOf(meta.Topics))); err != nil {
+	s.oldest, err = EstimateLeaderOffsets(ctx, adm, PartitionsOf(meta.Topics), At(0))
+	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
 	configs, err := DescribeConfigs(ctx, adm, topicResources(names), nil, false)
@@ -76,29 +76,6 @@ func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 		s.addTopic(&topics[i], &configs[i])
 	}
 	return &s.ClusterModel, incomplete.Err()
-}
-
-// findOldest looks up the partitions' oldest records. It fails like ListLeaderOffsets, but not because of the bucket.
-func (s *modelBuilder) findOldest(ctx context.Context, adm Client, partitions []health.PartitionID) (err error) {
-	s.oldest, err = ListLeaderOffsets(ctx, adm, partitions, func(topic string) int64 {
-		if s.tiers[topic] != nil {
-			return AtEarliest // only to detect an unavailable leader
-		}
-		return 0
-	}, 0)
-	var tiered []health.PartitionID
-	for topic := range s.tiers {
-		for index := range s.oldest[topic] {
-			tiered = append(tiered, health.PartitionID{Topic: topic, Partition: index})
-		}
-		delete(s.oldest, topic)
-	}
-	if len(tiered) > 0 {
-		var oldest kadm.ListedOffsets
-		s.localAges, oldest = findTieredAges(ctx, adm, tiered)
-		maps.Copy(s.oldest, oldest)
-	}
-	return err
 }
 
 // brokerConfigs returns the non-default configs of the broker of the first directory, which stands in for all of them.
@@ -188,9 +165,8 @@ type modelBuilder struct {
 	disks    map[diskKey]int
 	replicas map[replicaKey]forecast.Replica
 
-	isJocko   bool
-	oldest    kadm.ListedOffsets
-	localAges map[health.PartitionID]time.Duration // of the oldest record on the leader's disk, for tiered partitions
+	isJocko bool
+	oldest  kadm.ListedOffsets
 }
 
 // diskKey identifies a broker's disk by number, or by directory if the broker reports no number.
@@ -258,17 +234,13 @@ func (s *modelBuilder) addTopic(t *kadm.TopicDetail, configs *Configs) {
 	out := forecast.Topic{Name: t.Topic, Internal: t.IsInternal}
 	for _, p := range t.Partitions.Sorted() {
 		part := forecast.Partition{TieredBytes: s.tiers[t.Topic][p.Partition].Bytes}
-		largest := int64(0)
 		for _, id := range p.Replicas {
 			if r, found := s.replicas[replicaKey{id, t.Topic, p.Partition}]; found {
 				part.Replicas = append(part.Replicas, r)
-				largest = max(largest, r.Size)
 			}
 		}
 		if o, ok := s.oldest.Lookup(t.Topic, p.Partition); ok && o.Err == nil && o.Timestamp > 0 {
 			part.Rate = retention.WriteRate(part.Size(), s.now.Sub(time.UnixMilli(o.Timestamp)))
-		} else if age, ok := s.localAges[health.PartitionID{Topic: t.Topic, Partition: p.Partition}]; ok {
-			part.Rate = retention.WriteRate(largest, age)
 		}
 		out.Partitions = append(out.Partitions, part)
 	}

@@ -2,9 +2,6 @@ package client
 
 import (
 	"context"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/health"
@@ -84,41 +81,4 @@ func AddTiers(ctx context.Context, adm Client, topics []Topic) {
 			}
 		}
 	}
-}
-
-const (
-	// minLocalSpan is the period that a tiered partition's local records must cover to be representative of its write rate.
-	minLocalSpan = time.Hour
-	// bucketTimeout bounds the wait for lookups that need the bucket.
-	bucketTimeout = 3 * time.Second
-)
-
-// findTieredAges returns the ages of the oldest local records of tiered partitions. It looks up the oldest of all records only
-// where those are too recent, because that costs requests to the bucket. Both results omit what is unavailable.
-func findTieredAges(ctx context.Context, adm Client, partitions []health.PartitionID) (map[health.PartitionID]time.Duration, kadm.ListedOffsets) {
-	positions := make(map[protocol.TopicPartition][]*GroupOffset)
-	for _, id := range partitions {
-		positions[protocol.TopicPartition(id)] = []*GroupOffset{{Current: new(int64(0))}} // an evicted offset has the age of the first local one
-	}
-	ageCtx, cancel := context.WithTimeout(ctx, ageTimeout)
-	defer cancel()
-	requestAges(ageCtx, adm, positions)
-
-	localAges := make(map[health.PartitionID]time.Duration)
-	var recent []health.PartitionID
-	for _, id := range partitions {
-		if seconds := positions[protocol.TopicPartition(id)][0].LagSeconds; seconds != nil {
-			localAges[id] = time.Duration(*seconds * float64(time.Second))
-		}
-		if localAges[id] < minLocalSpan {
-			recent = append(recent, id)
-		}
-	}
-	if len(recent) == 0 {
-		return localAges, nil
-	}
-	ctx, cancel = context.WithTimeout(ctx, bucketTimeout)
-	defer cancel()
-	oldest, _ := ListLeaderOffsets(ctx, adm, recent, At(0), 0)
-	return localAges, oldest
 }

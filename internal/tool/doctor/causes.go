@@ -110,12 +110,12 @@ var adviceByKind = map[health.Kind]advice{
 	},
 	health.TierUploadFailing: {
 		check: "brokers", show: showBackup,
-		fix: "Remove the cause that the evidence names. Until then nothing more is evicted, and tiered topics fill the disks.",
+		fix: "Remove the cause that the evidence names. Until then nothing more is evicted, and tiered topics keep all new records on the disks until they expire.",
 	},
 	health.TierUnreadable: {
 		check: "brokers", show: showBackup,
 		fix: "Restore the bucket, its URL or the object that the evidence names, and consumers continue. If an object is lost permanently, " +
-			"`jocko records trim` deletes the records up to its end.",
+			"`jocko backup accept-loss TOPIC` gives up only its records.",
 	},
 	health.RestoreFailing: {
 		check: "brokers", show: showBackup,

@@ -58,7 +58,7 @@ func checkDisks(ctx context.Context, c *cluster, r *result) error {
 // limitToCurrentRates returns a copy of a model, whose rates are averages, in which no partition is written faster than
 // in the last rateWindow. A partition whose offsets are unavailable keeps its rate.
 func (c *cluster) limitToCurrentRates(ctx context.Context, model *client.ClusterModel) *client.ClusterModel {
-	isTiered := make(map[string]bool) // these fill no disk, and their lookups may need the bucket
+	isTiered := make(map[string]bool) // these fill no disk
 	for i := range model.Topics {
 		isTiered[model.Topics[i].Name] = model.Topics[i].IsTiered
 	}

@@ -257,7 +257,7 @@ func listOffsets(ctx context.Context, c *cluster, positions []position, timestam
 	for _, p := range positions {
 		partitions = append(partitions, health.PartitionID(p.TopicPartition))
 	}
-	listed, err := client.ListLeaderOffsets(ctx, c.adm, partitions, timestamp, 0)
+	listed, err := client.EstimateLeaderOffsets(ctx, c.adm, partitions, timestamp)
 	offsets = make(map[protocol.TopicPartition]int64)
 	listed.Each(func(o kadm.ListedOffset) {
 		if o.Err != nil {
