@@ -310,19 +310,23 @@ func (h *aged) create() {
 		case "double":
 			configs["min.insync.replicas"] = fmt.Sprint(1 + h.r.IntN(2))
 		}
-		for _, key := range slices.Sorted(maps.Keys(configs)) {
-			rq.Configs = append(rq.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: new(configs[key])})
-		}
-		h.retry("create topic "+topic.name, func(conn *chaos.Client) error {
-			var rs protocol.CreateTopicsResponse
-			err := conn.Call(&protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{rq}, TimeoutMs: 5000}, 7, &rs)
-			if err != nil {
-				return err
-			}
-			return chaos.CodeError(rs.Topics[0].ErrorCode)
-		})
+		h.createTopic(rq, configs)
 	}
 	h.tieredID = h.latestImage().Topic(tieredTopic.name).ID.String()
+}
+
+func (h *aged) createTopic(rq protocol.CreateTopicsRequestCreatableTopic, configs config.Map) {
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		rq.Configs = append(rq.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: new(configs[key])})
+	}
+	h.retry("create topic "+rq.Name, func(conn *chaos.Client) error {
+		var rs protocol.CreateTopicsResponse
+		err := conn.Call(&protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{rq}, TimeoutMs: 5000}, 7, &rs)
+		if err != nil {
+			return err
+		}
+		return chaos.CodeError(rs.Topics[0].ErrorCode)
+	})
 }
 
 // start starts a node whose wall clock can jump.
@@ -488,6 +492,7 @@ func (h *aged) finish() {
 	if h.cli != nil {
 		h.runOnlineCommandsAtRest()
 	}
+	h.compareTiers()
 }
 
 // checkPartitions returns an error unless every partition is fully replicated, or has lost all its records to the test.

@@ -21,6 +21,8 @@ import (
 //   - Every retained checkpoint of the online backup has its objects. A restore has the records that were acknowledged before
 //     it, and no aborted record or deleted key.
 //   - A tiered topic evicts only what the bucket has, and serves it from there at both isolation levels.
+//   - After a lost log, a lost object or compaction, a tiered topic reads identically from the disk, from the bucket and
+//     from a restore. A slow consumer receives evicted records too.
 func TestAgedCampaign(t *testing.T) {
 	tier.Integration(t)
 	RunAgedCampaign(t, 4, nil)

@@ -140,18 +140,27 @@ func (c *agedClients) readNumbers(end int64, fetch func(from int64) (chaos.Fetch
 				c.h.fail("%s continues at offset %d instead of %d", journalTopic.name, b.BaseOffset(), next)
 			}
 			next = int64(b.NextOffset())
-			isItsTransaction := func(t protocol.FetchResponseAbortedTransaction) bool {
-				return t.ProducerId == int64(b.ProducerID()) && t.FirstOffset < next
-			}
-			switch {
-			case b.IsControl():
-				f.Aborted = slices.DeleteFunc(f.Aborted, isItsTransaction)
-			case !slices.ContainsFunc(f.Aborted, isItsTransaction):
+			if admitBatch(&f, b) {
 				numbers = append(numbers, readNumber(b))
 			}
 		}
 	}
 	return numbers, nil
+}
+
+// admitBatch reports whether a client delivers the records of a batch. It must be called for each batch of a response in order,
+// because it removes a transaction from f.Aborted at the transaction's abort marker.
+func admitBatch(f *chaos.Fetched, b record.Batch) bool {
+	isItsTransaction := func(t protocol.FetchResponseAbortedTransaction) bool {
+		return t.ProducerId == int64(b.ProducerID()) && t.FirstOffset < int64(b.NextOffset())
+	}
+	if !b.IsControl() {
+		return !slices.ContainsFunc(f.Aborted, isItsTransaction)
+	}
+	if m, ok, _ := record.ReadMarker(b); ok && m.Type == record.Abort { // the cleaner may have emptied the batch
+		f.Aborted = slices.DeleteFunc(f.Aborted, isItsTransaction)
+	}
+	return false
 }
 
 func readNumber(b record.Batch) int {
