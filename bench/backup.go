@@ -38,6 +38,11 @@ type backupRun struct {
 	// discards makes the proxy acknowledge records without storing them. A real store does not use the broker's CPUs and disk.
 	discards  bool
 	discarded atomic.Int64 // bytes
+
+	// skipsDelay makes the proxy ignore delay, so that a workload can fill the bucket quickly.
+	skipsDelay atomic.Bool
+	// The proxy counts all requests, the requests that upload records, and the bytes in the bodies of all responses.
+	requests, uploads, downloaded atomic.Int64
 }
 
 // run has no values for Kafka.
@@ -77,9 +82,16 @@ func (r *backupRun) run(ctx context.Context, interval time.Duration, measure fun
 func (r *backupRun) startProxy(target string) *httptest.Server {
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: target})
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		time.Sleep(r.delay)
-		if !r.discards || req.Method != http.MethodPut || !strings.Contains(req.URL.Path, "/records/") {
-			forward.ServeHTTP(limitedWriter{w, &r.link}, req)
+		r.requests.Add(1)
+		isUpload := req.Method == http.MethodPut && strings.Contains(req.URL.Path, "/records/")
+		if isUpload {
+			r.uploads.Add(1)
+		}
+		if !r.skipsDelay.Load() {
+			time.Sleep(r.delay)
+		}
+		if !r.discards || !isUpload {
+			forward.ServeHTTP(limitedWriter{w, &r.link, &r.downloaded}, req)
 			return
 		}
 		n, _ := io.CopyBuffer(struct{ io.Writer }{io.Discard}, req.Body, make([]byte, mib)) // the broker retries
@@ -89,13 +101,16 @@ func (r *backupRun) startProxy(target string) *httptest.Server {
 
 type limitedWriter struct {
 	http.ResponseWriter
-	link *throttle.Rate
+	link    *throttle.Rate
+	written *atomic.Int64
 }
 
 func (w limitedWriter) Write(b []byte) (int, error) {
 	const burst = 10 * time.Millisecond // covers the timer's inaccuracy
 	time.Sleep(w.link.Reserve(len(b), burst))
-	return w.ResponseWriter.Write(b)
+	n, err := w.ResponseWriter.Write(b)
+	w.written.Add(int64(n))
+	return n, err
 }
 
 func (r *backupRun) enable(ctx context.Context, topic string) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"syscall"
 	"time"
 
@@ -100,23 +101,33 @@ func (r *backupRun) spill(ctx context.Context, v values) (end int64, _ error) {
 	}
 	v["franz-go local MB/s"] = float64(bytes) / mb / time.Since(began).Seconds()
 
-	if err := runJocko(ctx, r.broker.Addr, "config", "set", "topic", e.topic, "remote.storage.enable=true"); err != nil {
+	if err := r.enableTiering(ctx); err != nil {
 		return 0, err
+	}
+	return sent[0], r.awaitEviction(ctx, sent)
+}
+
+// enableTiering makes the topic tiered, and restarts the broker so that it evicts every second.
+func (r *backupRun) enableTiering(ctx context.Context) error {
+	if err := runJocko(ctx, r.broker.Addr, "config", "set", "topic", r.env.topic, "remote.storage.enable=true"); err != nil {
+		return err
 	}
 	r.broker.SetConfig("log.retention.check.interval.ms", "1000")
-	if err := r.restartBroker(ctx); err != nil {
-		return 0, err
-	}
+	return r.restartBroker(ctx)
+}
+
+// awaitEviction waits until the local log of each partition starts at that partition's offset in ends.
+func (r *backupRun) awaitEviction(ctx context.Context, ends []int64) error {
 	const earliestLocal = -4
 	for deadline := time.Now().Add(5 * time.Minute); time.Now().Before(deadline); time.Sleep(time.Second) {
 		_ = r.checkpoint(ctx) // it uploads the last records, unless it times out first
-		local, err := wire.Offsets(ctx, r.broker.Addr, e.topic, 1, earliestLocal)
-		if err != nil || local[0] == sent[0] {
+		local, err := wire.Offsets(ctx, r.broker.Addr, r.env.topic, int32(len(ends)), earliestLocal)
+		if err != nil || slices.Equal(local, ends) {
 			syscall.Sync()
-			return sent[0], err
+			return err
 		}
 	}
-	return 0, errors.New("the partition was not evicted")
+	return errors.New("the topic was not evicted")
 }
 
 func (r *backupRun) restartBroker(ctx context.Context) error {

@@ -292,6 +292,16 @@ var workloads = []*workload{
 		name: "tier-read-link", title: "the same over a link of 2 Gbit/s (Jocko only)", placement: free,
 		ownBrokers: true, long: true, run: tierRead(250 * mb), goals: tierGoals,
 	},
+	{
+		name: "tier-slow-consumers", title: "downloads for a consumer of 200 evicted partitions, at three speeds (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: tierSlowConsumers,
+		goals: []goal{lower("5 MB/s downloaded/fetched", 0, 0).atMost(1.3), lower("1 MB/s downloaded/fetched", 0, 0).atMost(1.3)},
+	},
+	{
+		name: "tier-small-objects", title: "read an evicted partition of 10,000 small objects (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: tierSmallObjects,
+		goals: []goal{lower("read s", 0, 0).atMost(60), lower("requests/object", 0, 0).atMost(1.1)},
+	},
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),
