@@ -155,7 +155,7 @@ func (c *tierComparison) loseObject() {
 	}
 	img := c.latestImage()
 	topic := img.Topic(comparedPartition.Topic)
-	chain := archive.Chain(*img.Tier(topic.ID, comparedPartition.Index))
+	chain := archive.ChainOf(*img.Tier(topic.ID, comparedPartition.Index))
 	id := archive.ChainID{Backup: img.Backup().Id, Topic: topic.ID, Partition: comparedPartition.Index, Number: chain.Number}
 	objects, err := chain.Resolve(id, c.listObjects(id.Backup)[id])
 	chaos.Must(c.t, err)
