@@ -39,7 +39,7 @@ These commands prompt:
                 they replace a committed offset
   Mirrors       mirror promote --force, mirror delete --delete-topics; mirror create and mirror alter,
                 if --adopt takes over a local topic
-  Backups       backup reset; backup restore with --cancel or --ignore-space
+  Backups       backup reset, backup accept-loss; backup restore with --cancel or --ignore-space
   Schemas       schema delete --permanent
   Metadata      cluster upgrade, cluster recover --execute, quarantine metadata
   Access        acl delete, user delete, token expire, profile delete; profile save, if it replaces a

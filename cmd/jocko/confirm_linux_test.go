@@ -111,6 +111,7 @@ var destructiveCases = []destructiveCase{
 		harmless: "another",
 	},
 	{command: "profile delete", args: "saved", loss: `Delete profile saved`},
+	{command: "backup accept-loss", args: "tiered", loss: `tiered-0: offsets 0 to 0\n`},
 	{command: "backup restore", args: "--topic partial --cancel", loss: `- partial\n`},
 	{
 		command: "backup restore", args: "--topic orders --as copy --ignore-space --detach", loss: `copy \(from orders\)`,
@@ -241,7 +242,15 @@ func (f *confirmationFixture) prepareSingleBroker() {
 	f.mustRun(adoptable...)
 	f.mustRun("schema register carts-value int.avsc")
 
-	// Without its objects, the restore cannot finish.
+	f.mustRun("produce tiered input")
+	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(f.run(f.user, "topic describe tiered --json").stdout, `"local_start": 1`); {
+		if time.Now().After(deadline) {
+			f.t.Fatal("the record was not evicted")
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+
+	// Without its objects, the restore cannot finish, and the evicted record is lost.
 	f.check(os.RemoveAll(filepath.Join("bucket", "records")))
 	f.mustRun("backup restore --topic orders --as partial --detach")
 

@@ -112,6 +112,7 @@ var dryRunCases = []dryRunCase{
 	{command: "offline-backup restore", accepted: "first --data restored", rejected: []string{"first --data stopped"}, readerMay: true},
 	{command: "backup checkpoint", accepted: ""},
 	{command: "backup restore", accepted: "--topic orders --as copy", rejected: []string{"--topic orders", "--topic none", "--topic orders --as a/b"}},
+	{command: "backup accept-loss", accepted: "tiered --yes", rejected: []string{"orders", "none"}},
 	{command: "backup reset", accepted: "--yes"},
 	{command: "quarantine metadata", accepted: "-", rejected: []string{"--data stopped --force --yes"}},
 	{command: "cluster recover", accepted: "-", rejected: []string{"none"}, apply: "--execute"},
@@ -196,7 +197,7 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 		jockotest.SchemaRegistry(), jockotest.Authorizer("User:admin"), jockotest.User("admin", "secret"), jockotest.User("reader", "secret"),
 		jockotest.Config("delegation.token.secret.key", "a key for the tokens of this test"),
 		jockotest.Config("offsets.topic.num.partitions", "1"), jockotest.Config("transaction.state.log.num.partitions", "1"),
-		jockotest.Config("remote.storage.url", fileURL(filepath.Join(work, "bucket"))),
+		jockotest.Config("remote.storage.url", fileURL(filepath.Join(work, "bucket"))), jockotest.Config("log.retention.check.interval.ms", "200"),
 		jockotest.Config("group.initial.rebalance.delay.ms", "0"))
 	t.Setenv(bootstrapEnv, b.Addr())
 	source := jockotest.Start(t)
@@ -235,6 +236,7 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 	for _, line := range []string{
 		"topic create orders -p 2 -c max.message.bytes=100000", "topic create hanging", "topic create small -c max.message.bytes=150",
 		"topic create compacted -c cleanup.policy=compact", "produce orders input input -p 0",
+		"topic create tiered -c remote.storage.enable=true -c local.retention.ms=1",
 		"group reset-offsets idle --topic orders --to-offset 1 --execute",
 		"acl create --allow-principal reader --operation describe,describe-configs --cluster --topic * --group * --transactional-id *",
 		"acl create --allow-principal carol --producer --topic orders", "quota set --user carol producer_byte_rate=1MB",

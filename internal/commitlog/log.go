@@ -27,34 +27,34 @@ type Log struct {
 	// currentDir equals dir and can be read while a write holds mu.
 	currentDir atomic.Pointer[logDir]
 
-	mu         sync.Mutex
-	dir        *logDir
-	path       string // path of the partition directory
-	topicID    protocol.UUID
-	cfg        *LogConfig // replaced, never modified
-	segments   segmentList
-	epochs     epochs.Cache
-	producers  producerState
-	err        error // non-nil if the log is offline or deleted
-	truncating bool  // a truncation is in progress, so offsets and files disagree
-	hasLinks   bool  // some of the log's files are symlinks
-	unsynced   unsyncedEntries
-	moveSource *sourceDir   // previous location, until a move is durable
-	snapshots  snapshotList // producer snapshots on disk
-	watch      flushWatch
-	appender   appender
-	space      LogSpace
-	dirty      int64 // bytes appended since the recovery point
+	mu            sync.Mutex
+	dir           *logDir
+	path          string // path of the partition directory
+	topicID       protocol.UUID
+	cfg           *LogConfig // replaced, never modified
+	segments      segmentList
+	epochs        epochs.Cache
+	producers     producerState
+	err           error // non-nil if the log is offline or deleted
+	truncating    bool  // a truncation is in progress, so offsets and files disagree
+	hasLinks      bool  // some of the log's files are symlinks
+	isReplicating bool  // the last append was a follower's
+	unsynced      unsyncedEntries
+	moveSource    *sourceDir   // previous location, until a move is durable
+	snapshots     snapshotList // producer snapshots on disk
+	watch         flushWatch
+	appender      appender
+	space         LogSpace
+	dirty         int64 // bytes appended since the recovery point
 
 	flushingBytes int64 // the part of dirty that a running flush covers
 	lastReadMs    int64 // when a file was last read, in Unix ms
-	isReplicating bool  // the last append was a follower's
 
 	corruptTail *corruptTail // set if recovery took the log offline for corruption above the recovery point
 
 	lostPrefix *LostPrefix // see Log.LostPrefix
 
-	removed TimestampBound // covers the segments that retention has removed since the log was opened
+	removed *TimestampBound // covers the segments that retention has removed since the log was opened; nil if there are none
 
 	verifications uint64 // number of transaction verifications started
 

@@ -327,7 +327,7 @@ func (l *Log) dropSegments(n int) error {
 		return err
 	}
 	l.mu.Lock()
-	l.removed = l.extendRemovedLocked(n)
+	l.removed = new(l.extendRemovedLocked(n))
 	l.setSegmentsLocked(slices.Clone(l.segments[n:]))
 	if int64(first) > l.recoveryPoint.Load() {
 		l.recoveryPoint.Store(int64(first))

@@ -93,9 +93,9 @@ type TimestampBound struct {
 
 // extendRemovedLocked returns l.removed as it will be when the n oldest segments are removed too.
 func (l *Log) extendRemovedLocked(n int) TimestampBound {
-	b := l.removed
-	if base := l.segments[0].base; b.To != base { // The log was opened, or has restarted, at this offset.
-		b = TimestampBound{From: base, To: base}
+	b := TimestampBound{From: l.segments[0].base, To: l.segments[0].base}
+	if l.removed != nil && l.removed.To == b.To { // Otherwise the log was opened, or has restarted, at this offset.
+		b = *l.removed
 	}
 	for i, s := range l.segments[:n] {
 		b.To = l.segmentEndLocked(i)
