@@ -58,6 +58,8 @@ type chainWriter struct {
 	// lastUpload is the last object that was uploaded for a tiered partition, or nil. If its commit fails, the next turn commits the
 	// same object, instead of uploading the records again.
 	lastUpload *archive.Link
+	// lastSizeSearch saves a quiet tiered partition from listing the bucket at every check of retention.bytes.
+	lastSizeSearch sizeSearch
 }
 
 // A leadership identifies a partition during one backup and one leader epoch. The controller commits only changes of the current one.

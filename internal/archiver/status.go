@@ -241,23 +241,23 @@ func (a *Archiver) listReadProblems() []string {
 	img := a.Store.Image()
 	problems := health.Findings{}
 	isReported := make(map[partitionID]bool)
-	// The metadata has the known losses, including those that no consumer has reached.
+	for _, f := range a.Remote.Faults() {
+		id := partitionID{TopicId: f.Partition.ID.Topic, Partition: f.Partition.ID.Partition}
+		if isFaultCurrent(img, f) {
+			isReported[id] = true
+			problems.Add(partitionName(f.Partition.Topic, id.Partition), f.Err.Error())
+		}
+	}
+	// The metadata also has the losses that no consumer has reached.
 	for r := range img.Archives() {
 		id := partitionID{TopicId: r.TopicId, Partition: r.Partition}
-		if archive.State(r.State) != archive.StateTieredBroken || findPartition(img, id).Leader != a.Store.Self() {
+		if archive.State(r.State) != archive.StateTieredBroken || findPartition(img, id).Leader != a.Store.Self() || isReported[id] {
 			continue
 		}
 		committed := archive.ProgressOf(*r)
 		if lost := committed.FindMissing(archive.Range{End: committed.Eviction.LeaderStart}); !lost.IsEmpty() {
-			isReported[id] = true
 			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition),
 				fmt.Sprintf("consumers stop at the evicted %s, whose object is missing; `jocko backup verify` names the object", lost))
-		}
-	}
-	for _, f := range a.Remote.Faults() {
-		id := partitionID{TopicId: f.Partition.ID.Topic, Partition: f.Partition.ID.Partition}
-		if isFaultCurrent(img, f) && !isReported[id] {
-			problems.Add(partitionName(f.Partition.Topic, id.Partition), f.Err.Error())
 		}
 	}
 	lines := problems.Lines()

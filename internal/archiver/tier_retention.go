@@ -22,6 +22,9 @@ const (
 	retentionSearchTimeout = time.Minute
 )
 
+// A sizeSearch is the end of a chain and its retention.bytes at a successful search. Another search for both would delete nothing.
+type sizeSearch struct{ end, limit int64 }
+
 // expire deletes the records that retention.bytes and retention.ms no longer keep, and measures the chain after any deletion. It fails
 // only if the commit fails. If the bucket cannot be searched, the records stay until a later check.
 func (w *chainWriter) expire(ctx context.Context, limits replica.TierConfig) error {
@@ -34,6 +37,8 @@ func (w *chainWriter) expire(ctx context.Context, limits replica.TierConfig) err
 	cutoffMs := a.Now().UnixMilli() - limits.RetentionAge.Milliseconds()
 	exceedsAge := limits.RetentionAge >= 0 && cutoffMs-chain.FirstTimestamp > limits.RetentionAge.Milliseconds()/retentionSlackDivisor
 	exceedsSize := limits.RetentionBytes >= 0 && chain.Bytes-limits.RetentionBytes > limits.RetentionBytes/retentionSlackDivisor
+	// A small limit stays exceeded after a search, because only whole blocks are deleted.
+	exceedsSize = exceedsSize && w.lastSizeSearch != sizeSearch{chain.End, limits.RetentionBytes}
 	if !exceedsAge && !exceedsSize && !chain.IsEstimated {
 		return nil
 	}
@@ -54,7 +59,11 @@ func (w *chainWriter) expire(ctx context.Context, limits replica.TierConfig) err
 		return nil
 	}
 	defer w.replica.Wake()
-	return w.commitTier(ctx, change)
+	if commitErr := w.commitTier(ctx, change); commitErr != nil || err != nil {
+		return commitErr
+	}
+	w.lastSizeSearch = sizeSearch{chain.End, limits.RetentionBytes}
+	return nil
 }
 
 // searchRetained returns what the limits keep of a chain. Records from before cutoffMs have exceeded retention.ms. After an error, only
