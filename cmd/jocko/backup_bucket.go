@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -208,12 +209,17 @@ func formatCompleteTime(ms int64) string {
 func printBucketBackup(w io.Writer, b bucketBackup) error {
 	fmt.Fprintf(w, "Backup %s of cluster %s, since %s\nCheckpoint %d at %s\n", oneLine(b.BackupID), oneLine(b.ClusterID), timeOrDash(b.OldestMs),
 		b.Checkpoint, timeOrDash(b.TimeMs))
-	for _, id := range b.NeededBy {
-		fmt.Fprintf(w, "Needed by backup %s for older records of tiered topics: do not delete it.\n", oneLine(id))
-	}
-	if len(b.NeededBy) == 0 && len(b.ReleasedBy) > 0 {
+	switch {
+	case len(b.ReleasedBy) > 0 && len(b.NeededBy) > 0:
+		fmt.Fprintf(w, "Backup %s no longer needs this one. Delete this one only if you will not restore from backup %s, which refers to it.\n",
+			oneLine(strings.Join(b.ReleasedBy, ", ")), oneLine(strings.Join(b.NeededBy, ", ")))
+	case len(b.ReleasedBy) > 0:
 		fmt.Fprintln(w, "No later backup needs this one any longer. It does not expire: unless you want to restore from it, "+
 			"delete the directories with its ID below checkpoints/ and records/.")
+	default:
+		for _, id := range b.NeededBy {
+			fmt.Fprintf(w, "Needed by backup %s for older records of tiered topics: do not delete it.\n", oneLine(id))
+		}
 	}
 	var rows [][]string
 	var late []string

@@ -150,7 +150,7 @@ func warnOfTieredTopics(cmd *cobra.Command, conn *connection) error {
 	return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		tiers, err := client.DescribeTiers(ctx, adm)
 		if len(tiers) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the older records of %s stay only in the previous backup: "+
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the older records of %s stay only in the previous backup, if the bucket still has it: "+
 				"do not delete it while `jocko backup list` shows it as needed\n", count(len(tiers), "tiered topic"))
 		}
 		return err
@@ -211,7 +211,7 @@ while jocko backup list shows it as needed.`,
 type acceptedLoss struct {
 	Result string   `json:"result"` // planned or accepted
 	Lost   []string `json:"lost"`
-	// Recoverable has the missing ranges that are not given up, because a leader is uploading them again.
+	// Recoverable has the missing ranges that are not given up, because a replica is uploading them again.
 	Recoverable []string `json:"recoverable,omitempty"`
 }
 
@@ -239,9 +239,9 @@ func newBackupAcceptLoss() *cobra.Command {
 		Use:   "accept-loss TOPIC...",
 		Short: "Give up the evicted records that the bucket has lost",
 		Long: `Let the consumers of tiered topics move past the offsets whose objects are missing from the bucket.
-The records before and after them stay. A transaction that was open where such a range begins is
-aborted there. The command lists the ranges first, and gives up nothing that the leader still has.
-Start any stopped broker beforehand, because it may have the records too.`,
+The records before and after them stay, except those of a transaction whose marker may have been
+lost: it counts as aborted. The command lists the ranges and those transactions first. It gives up
+nothing that a running broker still has, so start any stopped broker beforehand.`,
 		Example: `  jocko backup accept-loss orders --dry-run
   jocko backup accept-loss orders`,
 		Args:              requireArgs("TOPIC"),

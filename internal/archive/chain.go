@@ -178,7 +178,8 @@ type Object struct {
 	// ID is random and positive. A repeated upload or another leader chooses another ID, so no write ever replaces an object. Only the
 	// replacement of a missing object reuses an ID; see Hole.
 	ID int64
-	// Previous is the ID of the object that ends at First, or 0 for the first object of a chain.
+	// Previous is the ID of the object that ends at First, or 0 if the writer knew no such object. That is the case for the first
+	// object of a chain, and for a replacement that begins inside a hole. Any object with the offset First-1 can precede the latter.
 	Previous int64
 	// Size is the length of the object in bytes, including its index.
 	Size int64
@@ -227,9 +228,14 @@ func (e *CorruptError) IsMissing() bool { return e.Reason == reasonMissing }
 
 func (e *CorruptError) Error() string { return fmt.Sprintf("object %s %s", e.Key, e.Reason) }
 
-// NewMissingError returns the *CorruptError for an object that is not listed, given its end and its ID.
+// NewMissingError returns the *CorruptError for an object that is not listed, given its end and its ID. If the ID is 0, the object is
+// only known to have the offset end-1.
 func NewMissingError(id ChainID, end, object int64) error {
-	return &CorruptError{Key: fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), end, object), End: end, Reason: reasonMissing}
+	key := fmt.Sprintf("%s%020d-*-%016x-*", id.dir(), end, object)
+	if object == 0 {
+		key = fmt.Sprintf("%s* with offset %d", id.dir(), end-1)
+	}
+	return &CorruptError{Key: key, End: end, Reason: reasonMissing}
 }
 
 // ListObjects returns the objects that hold the offsets of c, in offset order. predecessors are the IDs of the earlier
@@ -271,45 +277,79 @@ func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain
 // Resolve picks the objects of c from a listing, and returns them in offset order. It begins at c.LastObject and follows
 // Object.Previous, which leaves out the objects of failed uploads and deposed leaders. If an object is missing, Resolve returns the
 // objects after it, and a *CorruptError. It has no other error.
+//
+// After a repair, an object of the result may begin before the end of the previous one. Both then have the same records there.
 func (c Chain) Resolve(id ChainID, listed []Object) (objects []Object, err error) {
-	byID, _ := indexByID(listed)
-	wantedID, wantedEnd := c.LastObject, c.End
-	for wantedEnd > c.Start {
-		o, isListed := byID[wantedID]
-		if !isListed || o.End != wantedEnd {
-			err = NewMissingError(id, wantedEnd, wantedID)
-			break
+	if c.IsEmpty() {
+		return nil, nil
+	}
+	b := c.findBranches(listed)[objectRef{c.LastObject, c.End}]
+	if b == nil {
+		return nil, NewMissingError(id, c.End, c.LastObject)
+	}
+	for ; b != nil; b = b.previous {
+		for len(objects) > 1 && objects[len(objects)-1].End <= b.End { // An original that has returned covers these replacements.
+			objects = objects[:len(objects)-1]
 		}
-		objects = append(objects, o)
-		wantedID, wantedEnd = o.Previous, o.First
+		objects = append(objects, b.Object)
 	}
 	slices.Reverse(objects)
+	if first := objects[0]; first.First > c.Start {
+		err = NewMissingError(id, first.First, first.Previous)
+	}
 	return objects, err
 }
 
-// indexByID returns the finished objects of a listing by their IDs, and whether any ID occurs more than once. That happens if a missing
-// object was replaced, and has then been put back or replaced a second time. The object from which the chain reaches back furthest
-// is then chosen and, among those, the one that leads to the most bytes. Records that have returned thus take precedence over a gap.
-func indexByID(listed []Object) (byID map[int64]Object, hasDuplicates bool) {
-	// A branch is an object together with all earlier objects that can be reached from it.
-	type branch struct{ first, bytes int64 }
-	branches := make(map[int64]branch, len(listed))
-	byID = make(map[int64]Object, len(listed))
-	for _, o := range slices.SortedStableFunc(slices.Values(listed), func(a, b Object) int { return cmp.Compare(a.End, b.End) }) {
-		if o.IsUnfinished {
-			continue
-		}
-		b := branch{o.First, o.Size}
-		if earlier, isListed := branches[o.Previous]; isListed {
-			b = branch{earlier.first, earlier.bytes + o.Size}
-		}
-		rival, isDuplicate := branches[o.ID]
-		hasDuplicates = hasDuplicates || isDuplicate
-		isBetter := b.first < rival.first || b.first == rival.first && b.bytes > rival.bytes
-		if !isDuplicate || isBetter {
-			branches[o.ID] = b
-			byID[o.ID] = o
+// An objectRef is how a position or an object names another object.
+type objectRef struct{ id, end int64 }
+
+// A branch is an object together with the earlier objects that can be reached from it.
+type branch struct {
+	Object
+	previous *branch
+	// reach is the lowest offset of the branch, but at least the chain's start. bytes is the size of its objects.
+	reach, bytes int64
+}
+
+// isBetter reports whether b should be chosen over another branch for the same place, which may be nil. There is a choice only if a
+// missing object was replaced, and has then been put back or replaced a second time. Records that have returned outweigh a gap.
+func (b *branch) isBetter(other *branch) bool {
+	return other == nil || b.reach < other.reach || b.reach == other.reach && b.bytes > other.bytes
+}
+
+// findBranches returns the best branch for each name of a listed object. The branches end at the chain's start.
+func (c Chain) findBranches(listed []Object) map[objectRef]*branch {
+	branches := make([]branch, 0, len(listed))
+	for _, o := range listed {
+		if !o.IsUnfinished && o.End <= c.End {
+			branches = append(branches, branch{Object: o, reach: max(o.First, c.Start), bytes: o.Size})
 		}
 	}
-	return byID, hasDuplicates
+	// An object begins after its previous one, so in this order each branch is complete before a later one needs it.
+	slices.SortStableFunc(branches, func(a, b branch) int { return cmp.Compare(a.First, b.First) })
+	best := make(map[objectRef]*branch, len(branches))
+	for i := range branches {
+		b := &branches[i]
+		switch {
+		case b.First <= c.Start:
+		case b.Previous != 0:
+			b.previous = best[objectRef{b.Previous, b.First}]
+		default:
+			for j := range branches[:i] {
+				earlier := &branches[j]
+				hasPrecedingOffset := earlier.First < b.First && b.First <= earlier.End && earlier.End < c.End
+				if hasPrecedingOffset && earlier.isBetter(b.previous) {
+					b.previous = earlier
+				}
+			}
+		}
+		if b.previous != nil {
+			b.reach = b.previous.reach
+			b.bytes += b.previous.bytes
+		}
+		if ref := (objectRef{b.ID, b.End}); b.isBetter(best[ref]) {
+			best[ref] = b
+		}
+	}
+	return best
 }

@@ -1,5 +1,7 @@
 package archive
 
+import "slices"
+
 // SelectGarbage returns those of one chain's listed objects that no retained checkpoint needs, and that no future checkpoint can need.
 // oldest is the partition's position in the oldest retained checkpoint, or nil if that checkpoint lacks the partition. oldestIndex is
 // the MetadataIndex of that checkpoint.
@@ -38,9 +40,8 @@ func selectGarbageInChain(id ChainID, listed []Object, oldest Chain) (garbage []
 
 	// Resolve cannot reach the objects before a missing one. They must stay, because an operator may put the missing object back.
 	// The same applies to a chain that still begins in a predecessor, because the listing covers only one backup.
-	// And if two objects share an ID after a repair, a later checkpoint may resolve to either of them.
-	_, hasDuplicates := indexByID(listed)
-	canRecognizeOrphans := missingErr == nil && !hasDuplicates
+	// And after a repair, a later checkpoint may resolve to other objects for the same offsets.
+	canRecognizeOrphans := missingErr == nil && !showsRepair(listed, resolved)
 	for _, o := range listed {
 		isBelowStart := o.End <= oldest.Start
 		// An orphan comes from a failed upload or a deposed leader. The chain has passed its first offset with another object.
@@ -50,4 +51,16 @@ func selectGarbageInChain(id ChainID, listed []Object, oldest Chain) (garbage []
 		}
 	}
 	return garbage
+}
+
+// showsRepair reports whether two listed objects have the same ID, or an object in the middle of a resolved chain names no previous one.
+func showsRepair(listed, resolved []Object) bool {
+	isListed := make(map[int64]bool, len(listed))
+	for _, o := range listed {
+		if isListed[o.ID] && !o.IsUnfinished {
+			return true
+		}
+		isListed[o.ID] = isListed[o.ID] || !o.IsUnfinished
+	}
+	return len(resolved) > 0 && slices.ContainsFunc(resolved[1:], func(o Object) bool { return o.Previous == 0 })
 }

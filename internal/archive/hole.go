@@ -16,6 +16,9 @@ import (
 // A tiered chain is never replaced, so the loss of an object is repaired in place. The object after a hole names the missing object by
 // its ID. A replacement that ends at the same offset takes over that ID, which makes the chain complete again for every reader and for
 // every checkpoint, without a change to any other object.
+//
+// Three terms belong together. A hole is a range without objects, as one listing shows it. Progress.Missing has the holes that the
+// controller knows. A gap is an object without records, with which an operator fills a hole that no replica can fill.
 
 // A Range has the offsets from First up to End, excluding End.
 type Range struct{ First, End int64 }
@@ -61,10 +64,11 @@ func mergeRanges(ranges []Range, bounds Range) (merged []Range) {
 // A Hole is a range of a chain for which the bucket has no object.
 type Hole struct {
 	Range
-	// LastObject is the ID of the missing object that ends at End.
+	// LastObject is the ID of the missing object that ends at End, or 0 if any object with the offset End-1 would do.
 	LastObject int64
-	// Before is the object that ends at First, or nil if the hole begins at the chain's start.
-	Before *Object
+	// Before is the object that ends at First, or nil if the hole begins at the chain's start. After is the object that begins at End,
+	// or nil if the hole reaches the chain's end.
+	Before, After *Object
 }
 
 // ListRanges returns the ranges of the holes.
@@ -86,7 +90,7 @@ func (c Chain) Survey(id ChainID, listed []Object) (objects []Object, holes []Ho
 		}
 		hole := Hole{Range: Range{c.Start, missing.End}, LastObject: rest.LastObject}
 		if len(found) > 0 {
-			hole.LastObject = found[0].Previous
+			hole.LastObject, hole.After = found[0].Previous, new(found[0])
 		}
 		// Only the key of the missing object had the ID of the object before it. The search continues with the listed object that ends
 		// last before the missing one. That may be an orphan, but leaders upload only records below the high watermark, so an orphan
@@ -127,17 +131,32 @@ func (h Hole) ReadPosition(ctx context.Context, store bucket.Store, chainNumber 
 	return position.Extend(NewLink(*h.Before, index)), nil
 }
 
+// ListUndecided returns the transactions whose markers may have been lost in the hole. position is the result of ReadPosition, and chain is
+// the position that was surveyed. A transaction is known to have outlasted the hole if the object after the hole still has it as open.
+// ListUndecided fails like Object.ReadIndex.
+func (h Hole) ListUndecided(ctx context.Context, store bucket.Store, position, chain Chain) ([]Transaction, error) {
+	open := position.Open.Items()
+	after := &Index{Open: chain.Open.Items()}
+	if h.After != nil && len(open) > 0 {
+		var err error
+		if after, err = h.After.ReadIndex(ctx, store); err != nil {
+			return nil, err
+		}
+	}
+	return slices.DeleteFunc(open, after.continues), nil
+}
+
 // WriteGap writes an object that stands for lost records, so that consumers can move past their offsets. The object continues the
 // position after, ends at the offset end, and has the given ID. WriteGap fails like bucket.Store.Put.
 //
-// The markers of the transactions that are open at the position may have been lost too. The object therefore has an abort marker for
-// each of them, as far as it has offsets. The producer's next marker would otherwise decide them, and might commit aborted records.
-func WriteGap(ctx context.Context, store bucket.Store, id ChainID, after Chain, end, objectID int64) (Link, error) {
+// The object has an abort marker for each undecided transaction, whose own marker may have been lost. The producer's next marker would
+// otherwise decide that transaction, and might commit aborted records. Each marker needs an offset. If the gap has too few, the
+// remaining transactions stay open, and keep that risk.
+func WriteGap(ctx context.Context, store bucket.Store, id ChainID, after Chain, undecided []Transaction, end, objectID int64) (Link, error) {
 	o := Object{Chain: id, First: after.End, End: end, ID: objectID, Previous: after.LastObject}
-	open := after.Open.Items()
 	timestamp := max(after.MaxTimestamp, 0) // A later timestamp would delay retention, and attract lookups by time.
 	data := make([]byte, BlockHeaderSize)
-	for i, t := range open[:min(int64(len(open)), end-o.First)] {
+	for i, t := range undecided[:min(int64(len(undecided)), end-o.First)] {
 		marker := record.Marker{
 			Type: record.Abort, ProducerID: record.ProducerID(t.ProducerID), ProducerEpoch: record.ProducerEpoch(t.ProducerEpoch), Timestamp: timestamp,
 		}.Batch()
@@ -151,11 +170,11 @@ func WriteGap(ctx context.Context, store bucket.Store, id ChainID, after Chain, 
 		Blocks:  []Block{{Next: end, Size: int32(len(data) - BlockHeaderSize), MaxTimestamp: timestamp}},
 		Summary: Summary{ChainMaxTimestamp: timestamp, LastEpoch: int32(record.NoLeaderEpoch)},
 	}
-	tracker := NewTransactionTracker(open)
+	tracker := NewTransactionTracker(after.Open.Items())
 	if err := tracker.Track(data[BlockHeaderSize:]); err != nil {
 		return Link{}, err
 	}
-	index.Aborted, index.Open = tracker.Results()
+	tracker.Fill(index)
 	data = append(data, o.EncodeIndex(index)...)
 	o.Size = int64(len(data))
 	return NewLink(o, index), store.Put(ctx, o.Key(), o.Size, func() io.Reader { return bytes.NewReader(data) })

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -18,9 +17,10 @@ type Index struct {
 	Blocks []Block
 	// Aborted has the transactions whose abort marker is in the object.
 	Aborted []Transaction
-	// Open has the transactions that began before the object's end, and whose marker is in a later object. A transaction that
-	// leaves Open without appearing in Aborted was committed.
+	// Open has the transactions that began before the object's end, and whose marker is in a later object.
 	Open []Transaction
+	// FirstMarkers has an entry for each producer that has a marker in the object, in offset order.
+	FirstMarkers []FirstMarker
 	Summary
 }
 
@@ -48,19 +48,19 @@ type Block struct {
 // of the object.
 type trailer struct {
 	Summary
-	// These are the lengths of the three lists.
-	Blocks, Aborted, Open uint32
+	// These are the lengths of the four lists.
+	Blocks, Aborted, Open, FirstMarkers uint32
 }
 
 const checksumSize = 8
 
 func (t *trailer) indexSize() int64 {
 	return int64(t.Blocks)*int64(binary.Size(Block{})) + (int64(t.Aborted)+int64(t.Open))*int64(binary.Size(Transaction{})) +
-		int64(binary.Size(t)) + checksumSize
+		int64(t.FirstMarkers)*int64(binary.Size(FirstMarker{})) + int64(binary.Size(t)) + checksumSize
 }
 
 func (x *Index) trailer() *trailer {
-	return &trailer{x.Summary, uint32(len(x.Blocks)), uint32(len(x.Aborted)), uint32(len(x.Open))}
+	return &trailer{x.Summary, uint32(len(x.Blocks)), uint32(len(x.Aborted)), uint32(len(x.Open)), uint32(len(x.FirstMarkers))}
 }
 
 // Size returns the bytes that the index takes in an object.
@@ -68,7 +68,7 @@ func (x *Index) Size() int64 { return x.trailer().indexSize() }
 
 // EncodeIndex returns the bytes that follow the object's blocks.
 func (o Object) EncodeIndex(x *Index) (encoded []byte) {
-	for _, part := range []any{x.Blocks, x.Aborted, x.Open, x.trailer()} {
+	for _, part := range []any{x.Blocks, x.Aborted, x.Open, x.FirstMarkers, x.trailer()} {
 		encoded, _ = binary.Append(encoded, binary.BigEndian, part) // Append fails only for a type without a fixed size.
 	}
 	return binary.BigEndian.AppendUint64(encoded, o.indexChecksum(encoded))
@@ -139,9 +139,14 @@ func (o Object) decodeIndex(guessedSize int64, readTail func(size int64) ([]byte
 		return nil, o.corruptf("is corrupt: its index has a wrong checksum")
 	}
 
-	x := &Index{make([]Block, t.Blocks), make([]Transaction, t.Aborted), make([]Transaction, t.Open), t.Summary}
+	x := &Index{make([]Block, t.Blocks), make([]Transaction, t.Aborted), make([]Transaction, t.Open), make([]FirstMarker, t.FirstMarkers), t.Summary}
 	r := bytes.NewReader(data)
-	return x, cmp.Or(binary.Read(r, binary.BigEndian, x.Blocks), binary.Read(r, binary.BigEndian, x.Aborted), binary.Read(r, binary.BigEndian, x.Open))
+	for _, list := range []any{x.Blocks, x.Aborted, x.Open, x.FirstMarkers} {
+		if err := binary.Read(r, binary.BigEndian, list); err != nil {
+			return nil, err
+		}
+	}
+	return x, nil
 }
 
 // readTail fills data with the last bytes of the object.

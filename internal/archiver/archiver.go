@@ -151,6 +151,7 @@ func New(o Options) *Archiver {
 func (a *Archiver) Register(h rpc.Handlers) {
 	h.Handle(protocol.UploadPartitions, a.uploader.handleUpload)
 	h.Handle(protocol.CommitTiers, a.handleCommit)
+	h.Handle(protocol.InspectTier, a.handleInspectTier)
 	h.Handle(protocol.InspectRestore, a.restorer.handleInspect)
 }
 

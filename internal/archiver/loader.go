@@ -118,7 +118,7 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 		if err != nil {
 			return fmt.Errorf("the backup has an invalid batch at offset %d (see `jocko backup verify`): %w", next, err)
 		}
-		if b.NextOffset() <= start { // The batch was deleted or is already in the log. Such batches come first, so the run is empty.
+		if b.NextOffset() <= max(start, l.end) { // The batch was deleted or is already in the log. Such batches come first, so the run is empty.
 			data = data[len(b):]
 			continue
 		}

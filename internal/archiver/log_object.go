@@ -72,7 +72,7 @@ func (o *logObject) plan() error {
 			return newLogReadError(err)
 		}
 	}
-	o.index.Aborted, o.index.Open = transactions.Results()
+	transactions.Fill(&o.index)
 	o.index.LastEpoch = int32(o.log.EpochFor(record.Offset(o.End - 1)))
 	o.Size += o.index.Size()
 	return nil

@@ -4,16 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/remotelog"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -37,6 +35,8 @@ type repairer struct {
 	archiver *Archiver
 	// bucketCheckedAt is when checkBucket last made a request. It belongs to run.
 	bucketCheckedAt time.Time
+	// lacksBackup is the last result of confirmBackup.
+	lacksBackup atomic.Bool
 
 	// mu guards repairs, and the field retry of each repair.
 	mu      sync.Mutex
@@ -69,6 +69,7 @@ func (r *repairer) run(ctx context.Context) {
 		r.checkBucket(ctx)
 		_ = forEach(ctx, r.listDue(), func(ctx context.Context, p *repair) error { // Each repair keeps its own error.
 			err := r.repair(ctx, p)
+			p.replica.IsRepairFailing.Store(err != nil)
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if err != nil {
@@ -103,9 +104,16 @@ func (r *repairer) checkBucket(ctx context.Context) {
 	if len(reports) == 0 {
 		return
 	}
-	if err := a.uploader.confirmOwnership(ctx); errors.Is(err, errOtherBucket) || bucket.IsGone(err) {
+	if r.confirmBackup(ctx) != nil && r.lacksBackup.Load() {
 		_ = a.committer.commitAll(ctx, reports) // After an error, the next check repeats the reports.
 	}
+}
+
+// confirmBackup is uploader.confirmOwnership, and records whether its error means that the bucket is gone or lacks the backup.
+func (r *repairer) confirmBackup(ctx context.Context) error {
+	err := r.archiver.uploader.confirmOwnership(ctx)
+	r.lacksBackup.Store(errors.Is(err, errOtherBucket) || bucket.IsGone(err))
+	return err
 }
 
 // isNews reports whether a report would change a partition's state.
@@ -180,7 +188,8 @@ func (r *repairer) isLeader(local *replica.Partition) bool {
 	return leader == r.archiver.Store.Self()
 }
 
-// findShare returns the offsets that a replica uploads if they are missing. A follower leaves to its leader what the leader still has.
+// findShare returns the offsets that a replica uploads if they are missing. A follower leaves to its leader what the leader still has,
+// but keeps its own copy meanwhile, in case the leader fails.
 func (r *repairer) findShare(local *replica.Partition, committed archive.Progress) archive.Range {
 	share := local.FindUploadable()
 	if !r.isLeader(local) {
@@ -248,7 +257,7 @@ func (a *Archiver) surveyChain(ctx context.Context, img *metadata.Image, id part
 // surveyAndReport lists a partition's chain, and updates the metadata and this broker's read faults with the result.
 func (r *repairer) surveyAndReport(ctx context.Context, id partitionID) (survey, error) {
 	a := r.archiver
-	if err := a.uploader.confirmOwnership(ctx); err != nil {
+	if err := r.confirmBackup(ctx); err != nil {
 		return survey{}, err
 	}
 	img := a.Store.Image()
@@ -270,9 +279,8 @@ func (r *repairer) fill(ctx context.Context, s survey, local *replica.Partition,
 	if log == nil {
 		return errReplicaOffline
 	}
-	// If the part does not begin the hole, its first object names a missing object, which a later repair can provide.
+	// If the part begins inside the hole, its first object names no previous one. The original can then still precede it.
 	position := archive.NewChain(s.id.Number, part.First)
-	position.LastObject = a.newNonce()
 	position.MaxTimestamp = s.committed.MaxTimestampBelow(part.First)
 	if part.First == hole.First {
 		var err error
@@ -286,7 +294,7 @@ func (r *repairer) fill(ctx context.Context, s survey, local *replica.Partition,
 			return err
 		}
 		if o.End == hole.End {
-			o.ID = hole.LastObject
+			o.ID = cmp.Or(hole.LastObject, o.ID)
 		}
 		if err := a.uploader.upload(ctx, o); err != nil {
 			return err
@@ -305,83 +313,4 @@ func (r *repairer) addProblems(problems health.Findings) {
 			problems.Add(partitionName(p.replica.Topic, p.replica.Index), "the replica keeps the records that the bucket lacks: "+p.retry.err.Error())
 		}
 	}
-}
-
-// acceptLoss serves `jocko backup accept-loss`. It replaces the missing objects of the named topics with gaps, and returns their ranges as
-// the result's Notes. The Blockers are the holes that it leaves, because the leader is uploading at least a part of them again.
-func (a *Archiver) acceptLoss(ctx context.Context, names []string, isDryRun bool) (*result, error) {
-	img := a.Store.Image()
-	var ids []partitionID
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		t := img.Topic(name)
-		switch {
-		case t == nil:
-			return nil, protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Topic %s does not exist.", name))
-		case !img.HasTier(t.ID):
-			return nil, fmt.Errorf("topic %s is not tiered, so the backup uploads whatever the bucket has lost of it again", name)
-		}
-		ids = append(ids, listPartitions(t)...)
-	}
-	if len(ids) == 0 {
-		return nil, errors.New("name at least one topic")
-	}
-	if err := a.uploader.confirmOwnership(ctx); err != nil {
-		return nil, err
-	}
-
-	var mu sync.Mutex
-	results := make(map[partitionID]result)
-	err := forEach(ctx, ids, func(ctx context.Context, id partitionID) error {
-		res, err := a.acceptLossOf(ctx, img, id, isDryRun)
-		mu.Lock()
-		defer mu.Unlock()
-		results[id] = res
-		return err
-	})
-	res := &result{BackupId: img.Backup().Id}
-	for _, id := range ids {
-		res.Notes = append(res.Notes, results[id].Notes...)
-		res.Blockers = append(res.Blockers, results[id].Blockers...)
-	}
-	return res, err
-}
-
-// acceptLossOf is acceptLoss for one partition. After an error, the result has the ranges that were given up until then.
-func (a *Archiver) acceptLossOf(ctx context.Context, img *metadata.Image, id partitionID, isDryRun bool) (res result, _ error) {
-	topic := img.TopicByID(id.TopicId).Name
-	s, err := a.surveyChain(ctx, img, id)
-	if err != nil {
-		return res, err
-	}
-	var remaining []archive.Hole
-	for _, hole := range s.holes {
-		description := fmt.Sprintf("%s: %s", partitionName(topic, id.Partition), hole.Range)
-		if hole.End > s.committed.Eviction.LeaderStart {
-			res.Blockers = append(res.Blockers, description+" are at least partly on the leader's disk, from which they are uploaded again")
-			remaining = append(remaining, hole)
-			continue
-		}
-		if !isDryRun {
-			if err := s.writeGap(ctx, hole); err != nil {
-				return res, fmt.Errorf("%s: %w", description, err)
-			}
-			a.Logger.Warn("operator has accepted the loss of tiered records; consumers skip their offsets",
-				"topic", topic, "partition", id.Partition, "from", hole.First, "to", hole.End)
-		}
-		res.Notes = append(res.Notes, description)
-	}
-	if isDryRun {
-		remaining = s.holes
-	}
-	return res, a.repairer.report(ctx, img, id, archive.NewReportMissing(s.committed, remaining))
-}
-
-// writeGap replaces the missing objects of a hole with an object without records.
-func (s survey) writeGap(ctx context.Context, hole archive.Hole) error {
-	position, err := hole.ReadPosition(ctx, s.store, s.id.Number)
-	if err != nil {
-		return err
-	}
-	_, err = archive.WriteGap(ctx, s.store, s.id, position, hole.End, hole.LastObject)
-	return err
 }

@@ -256,8 +256,11 @@ func (a *Archiver) listReadProblems() []string {
 		}
 		committed := archive.ProgressOf(*r)
 		if lost := committed.FindMissing(archive.Range{End: committed.Eviction.LeaderStart}); !lost.IsEmpty() {
-			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition),
-				fmt.Sprintf("consumers stop at the evicted %s, whose object is missing; `jocko backup verify` names the object", lost))
+			cause := "whose object is missing; `jocko backup verify` names the object"
+			if a.repairer.lacksBackup.Load() {
+				cause = "because the bucket is gone or lacks this cluster's backup; check its URL or its mount"
+			}
+			problems.Add(partitionName(img.TopicByID(r.TopicId).Name, r.Partition), fmt.Sprintf("consumers stop at the evicted %s, %s", lost, cause))
 		}
 	}
 	lines := problems.Lines()

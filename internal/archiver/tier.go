@@ -186,7 +186,7 @@ func (w *chainWriter) closeGap(ctx context.Context, logStart record.Offset) (arc
 		return link, nil
 	}
 
-	if link, err = archive.WriteGap(ctx, store, w.chainID(), w.chain, int64(logStart), a.newNonce()); err != nil {
+	if link, err = archive.WriteGap(ctx, store, w.chainID(), w.chain, w.chain.Open.Items(), int64(logStart), a.newNonce()); err != nil {
 		return archive.Link{}, err
 	}
 	a.Logger.Error("records were lost before their upload; tiered storage continues after them",

@@ -170,9 +170,11 @@ func TestAcceptedLossKeepsTheOtherRecords(t *testing.T) {
 		s.expect(f.poll(interval), "[]")
 		s.expect(s.status().State, "failing")
 		accept := change{Action: protocol.BackupAcceptLoss, Topics: []string{"t"}}
-		s.expect(must(client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), accept, true)).Notes, "[t-0: offsets 3 to 5]")
+		plan := must(client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), accept, true)).Notes
+		s.expectText(plan, "[t-0: offsets 3 to 5, and the records of the transaction that producer")
+		s.expectText(plan, "began at offset 0]")
 		s.expect(f.poll(interval), "[]")
-		s.expect(s.do(accept).Notes, "[t-0: offsets 3 to 5]")
+		s.expect(s.do(accept).Notes, fmt.Sprint(plan))
 
 		const want = "[2:a 8:b 10:c]"
 		s.expect(f.poll(interval), want)
@@ -210,4 +212,83 @@ func TestLocalPartOfAMissingObjectIsKept(t *testing.T) {
 		s.expect(s.do(change{Action: protocol.BackupAcceptLoss, Topics: []string{"t"}}).Notes, "[t-0: offsets 0 to 0]")
 		s.expect(s.follow(0, nil, "t").poll(interval), "[1:local]")
 	}, fastRetention)
+}
+
+// The lost object has only one offset, with the abort marker of the second transaction. The first one commits after the loss.
+func TestAcceptedLossDecidesOnlyTheTransactionsThatEndedInIt(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t", keepsLocal)
+		spanning, ended := s.beginTransaction("t", "debit"), s.beginTransaction("t", "aborted")
+		s.checkpoint()
+		check(ended.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.checkpoint()
+		s.send(spanning, "t", "credit")
+		check(spanning.EndTransaction(s.t.Context(), kgo.TryCommit))
+		time.Sleep(time.Second)
+		s.commit(ended, "t", "next")
+		s.evictAll("t")
+		check(os.Remove(s.listObjects()[1]))
+		s.do(change{Action: protocol.BackupAcceptLoss, Topics: []string{"t"}})
+		s.checkpoint()
+		s.expect(s.read("t"), "[0:debit 3:credit 5:next]")
+		s.expect(s.readCopy("t", 0), "[0:debit 3:credit 5:next]")
+	}, fastRetention, jockotest.Config("backup.interval.ms", "3600000"))
+}
+
+// Two objects are lost, and the leader has their records only from the middle of the first one. An aborted transaction spans that offset.
+func TestOriginalCanPrecedeAPartialReplacement(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.createTiered("t", keepsLocal, jockotest.TopicConfig("segment.ms", "60000"))
+		time.Sleep(interval)
+		var spanning *kgo.Client
+		s.duringOutage(func() { // One object gets both segments.
+			spanning = s.beginTransaction("t", "aborted")
+			s.produce("t", "a")
+			time.Sleep(5 * time.Minute)
+			s.produce("t", "b")
+		})
+		s.checkpoint()
+		check(spanning.EndTransaction(s.t.Context(), kgo.TryAbort))
+		time.Sleep(time.Second)
+		s.upload("t", "c")
+		s.configure("t", "local.retention.ms", "240000")
+		time.Sleep(interval)
+		s.expect(s.lookUp("t", earliestLocal), "2")
+		objects := s.listObjects()
+		original := must(os.ReadFile(objects[0]))
+		for _, path := range objects {
+			check(os.Remove(path))
+		}
+		s.checkpoint()
+		s.evictAll("t")
+		s.expect(s.listCauses(), "[tier-unreadable]")
+
+		check(os.WriteFile(objects[0], original, 0o600))
+		s.checkpoint()
+		s.expect(s.listCauses(), "[]")
+		s.expect(s.read("t"), "[1:a 2:b 4:c]")
+		s.expect(s.readCopy("t", 0), "[1:a 2:b 4:c]")
+	}, fastRetention)
+}
+
+func TestFollowerRejoinsWhileTheBucketIsGone(t *testing.T) {
+	for _, missed := range [][]string{nil, {"b"}} {
+		withSite(t, 3, func(s *site) {
+			s.createTiered("t", keepsLocal, jockotest.ReplicationFactor(2), jockotest.TopicConfig("min.insync.replicas", "1"))
+			s.upload("t", "a")
+			_, follower := s.listReplicas("t")
+			follower.Stop()
+			s.connect()
+			time.Sleep(interval)
+			s.upload("t", missed...)
+			s.evictAll("t")
+			s.configure("t", "min.insync.replicas", "2")
+			s.duringOutage(func() {
+				time.Sleep(3 * interval)
+				follower.Start()
+				time.Sleep(3 * interval)
+				s.expect(len(must(s.adm.ListTopics(s.t.Context(), "t"))["t"].Partitions[0].ISR), "2")
+			})
+		}, fastRetention)
+	}
 }

@@ -79,7 +79,7 @@ func (w *chainWriter) searchRetained(ctx context.Context, remote remotelog.Parti
 		return m, nil
 	}
 
-	// A missing object stops the search by age, but retention.bytes may still delete it.
+	// The search by age fails at a missing object that may have retained records. retention.bytes may still delete that object.
 	remote.Chain.Start = m.Measured.First
 	maxBytes := limits.RetentionBytes
 	if maxBytes < 0 {

@@ -18,7 +18,7 @@ import (
 // bucket is down. It therefore uses only the constant fields of the chainWriter.
 
 // disableDelay is how long a leader waits before it disables tiering. Meanwhile its followers see the configs, stop evicting, and report
-// how far they have come.
+// how far they have come. A report that arrives later still counts until the commit, because archive.DisableTier rejects a lower start.
 const disableDelay = 2 * time.Second
 
 // upkeepState is guarded by uploader.mu.

@@ -9,6 +9,7 @@ import (
 
 var backupActions = map[int8]string{
 	protocol.BackupCheckpoint: "checkpoint", protocol.BackupRestore: "restore", protocol.BackupCancel: "cancel", protocol.BackupReset: "reset",
+	protocol.BackupAcceptLoss: "accept-loss",
 }
 
 // logBackupChange logs an UpdateFeatures with a change to the backup. A restore that fails halfway has a result too.

@@ -40,6 +40,7 @@ const (
 	UploadPartitions                      Key = 216
 	InspectRestore                        Key = 217
 	CommitTiers                           Key = 218
+	InspectTier                           Key = 219
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
@@ -185,6 +186,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewInspectRestoreRequest() }, func() Message { return NewInspectRestoreResponse() }},
 	CommitTiers: {"CommitTiers", 0, 0, 0,
 		func() Message { return NewCommitTiersRequest() }, func() Message { return NewCommitTiersResponse() }},
+	InspectTier: {"InspectTier", 0, 0, 0,
+		func() Message { return NewInspectTierRequest() }, func() Message { return NewInspectTierResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,

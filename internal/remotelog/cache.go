@@ -43,9 +43,11 @@ type priority int8
 const (
 	// cacheOnly is the priority of an attempt that may not download anything.
 	cacheOnly priority = iota
-	// ahead is for what a fast consumer will probably read within a second. Its blocks are safe for protectedTime.
+	// ahead is for what a fast consumer will probably read within a second. After protectedTime, any download may
+	// displace its blocks.
 	ahead
-	// requested is for what the consumer's next response can hold. Its blocks are safe from all but urgent downloads for abandonTime.
+	// requested is for what the consumer's next response can hold. An urgent download may displace its blocks after
+	// protectedTime, and other downloads only after abandonTime.
 	requested
 	// urgent is for the one download that a fetch or a lookup needs to make any progress. It is never omitted, but waits for memory.
 	urgent

@@ -275,28 +275,18 @@ func (a *attempt) listAborted(o *object, first, next int64) (aborted []archive.T
 		if err != nil {
 			return nil, err
 		}
-		var newlyAborted []archive.Transaction
-		newlyAborted, undecided = later.decide(undecided, searchedTo)
-		aborted = append(aborted, newlyAborted...)
+		var stillOpen []archive.Transaction
+		for _, t := range undecided {
+			switch outcome, marker := later.Decide(t, later.First); outcome {
+			case archive.StillOpen:
+				stillOpen = append(stillOpen, t)
+			case archive.Aborted:
+				t.Last = marker
+				aborted = append(aborted, t)
+			}
+		}
+		undecided = stillOpen
 		searchedTo = later.End
 	}
 	return aborted, nil
-}
-
-// decide looks up transactions that were open in the previous object, which ends at previousEnd. A transaction that is in neither
-// result was committed.
-func (o *object) decide(open []archive.Transaction, previousEnd int64) (aborted, stillOpen []archive.Transaction) {
-	for _, t := range open {
-		// A producer has one transaction at a time, so only one of its transactions can span the boundary between the objects.
-		isSame := func(other archive.Transaction) bool {
-			return other.ProducerID == t.ProducerID && other.First < previousEnd
-		}
-		if i := slices.IndexFunc(o.Aborted, isSame); i >= 0 {
-			t.Last = o.Aborted[i].Last
-			aborted = append(aborted, t)
-		} else if slices.ContainsFunc(o.Open, isSame) {
-			stillOpen = append(stillOpen, t)
-		}
-	}
-	return aborted, stillOpen
 }

@@ -30,21 +30,21 @@ const (
 // their share first. Clients and fetch sessions move a partition to the back when it has returned records, so none starves.
 type Allowance struct {
 	remainingBytes int64
-	holdsAll       bool
-	// hasWaited is set once a partition of the fetch has had no records in the cache.
-	hasWaited bool
+	hasSpaceForAll bool
+	// isUrgentTaken is set once a partition has needed a download. Each fetch has only one urgent download.
+	isUrgentTaken bool
 }
 
-// NewAllowance returns the Allowance for a response of up to maxBytes. holdsAll means that the response has space for all of the fetch's
+// NewAllowance returns the Allowance for a response of up to maxBytes. hasSpaceForAll means that the response has space for all of the fetch's
 // partitions at once. Otherwise a partition that returns records now does not get its next turn soon.
-func NewAllowance(maxBytes int, holdsAll bool) Allowance {
-	return Allowance{remainingBytes: int64(min(max(maxBytes, 1), maxFetchBytes)), holdsAll: holdsAll}
+func NewAllowance(maxBytes int, hasSpaceForAll bool) Allowance {
+	return Allowance{remainingBytes: int64(min(max(maxBytes, 1), maxFetchBytes)), hasSpaceForAll: hasSpaceForAll}
 }
 
 // choosePriority returns the priority of the next partition's read.
 func (w *Allowance) choosePriority() priority {
 	switch {
-	case !w.hasWaited:
+	case !w.isUrgentTaken:
 		return urgent
 	case w.remainingBytes > 0:
 		return requested
@@ -152,7 +152,7 @@ func (a *attempt) readOn(q Query, res *Result, blockCount int, allowance *Allowa
 		readAhead := &attempt{reader: r, partition: a.partition, priority: ahead, now: a.now}
 		readAhead.requestRange(&q, aheadBytes)
 	}
-	if allowance.holdsAll && allowance.remainingBytes > 0 && q.Offset < q.Until {
+	if allowance.hasSpaceForAll && allowance.remainingBytes > 0 && q.Offset < q.Until {
 		a.priority = requested
 		a.prefetch(q, allowance.take(a.partition, q.MaxBytes))
 	}
@@ -188,9 +188,12 @@ func (a *attempt) requestRange(q *Query, bytes int64) {
 		if isFastConsumer && listed.End < q.Until { // Without the next index, the downloads of blocks would pause at the end of this object.
 			_, _ = a.openObject(listed.End, forRecords)
 		}
-		a.priority = min(a.priority, requested)
+		a.endUrgency()
 	}
 }
+
+// endUrgency lowers the priority of an urgent attempt after its first download, which suffices for the consumer to make progress.
+func (a *attempt) endUrgency() { a.priority = min(a.priority, requested) }
 
 // requestBlocks requests an object's blocks from an offset on, until they have that many bytes. It returns the offset after those blocks,
 // and the bytes that remain to be requested, which are 0 if the cache is full.
@@ -206,7 +209,7 @@ func (a *attempt) requestBlocks(o *object, offset, until, bytes, rangeBytes int6
 		if isComplete || a.requestBlock(o, i, until, maxBytes) == nil {
 			return offset, 0
 		}
-		a.priority = min(a.priority, requested)
+		a.endUrgency()
 		bytes -= size
 		offset = o.Blocks[i].Next
 	}

@@ -56,7 +56,7 @@ func (r *Reader) Read(out protocol.Records, p *Partition, q Query, waker Waker) 
 	switch {
 	case errors.Is(err, errPending):
 		a.prefetch(q, allowance.take(p, q.MaxBytes))
-		allowance.hasWaited = true
+		allowance.isUrgentTaken = true
 		return res, nil
 	case err != nil:
 		a.forgetListingsAfter(err)

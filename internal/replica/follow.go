@@ -22,6 +22,8 @@ type follower struct {
 	truncating chan struct{}
 	// leaderHighWatermark is the high watermark in the leader's last response.
 	leaderHighWatermark record.Offset
+	// keptBelow is the leader's log start offset if this log keeps lower offsets because tiered storage lacks them, and otherwise 0.
+	keptBelow record.Offset
 	// stale is the reason why the log must be rebuilt, or nil.
 	stale error
 }
@@ -55,7 +57,8 @@ func (p *Partition) followerLocked(epoch record.LeaderEpoch) (*follower, error) 
 func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, ready bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, err := p.followerLocked(epoch); err != nil {
+	f, err := p.followerLocked(epoch)
+	if err != nil {
 		return isr.FetchPosition{}, false, err
 	}
 	at = isr.PositionOf(p.log)
@@ -64,7 +67,8 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 	}
 	// The leader acknowledges DeleteRecords based on this offset, so report only the flushed value. The leader keeps
 	// responding until it catches up.
-	at.LogStart = p.log.FlushedStart()
+	// Records that are kept for tiered storage were not deleted, so they must not keep this replica out of the ISR.
+	at.LogStart = max(p.log.FlushedStart(), min(f.keptBelow, at.Offset))
 	return at, p.acknowledgedEndLocked() >= at.Offset, nil
 }
 
@@ -119,6 +123,9 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 	if start := min(data.LogStart, p.log.HighWatermark()); start > p.log.Start() {
 		if err := p.log.SetStart(p.limitEviction(start)); err != nil {
 			return err
+		}
+		if p.log.Start() < start {
+			f.keptBelow = start
 		}
 		moved = true
 	}
@@ -191,11 +198,16 @@ func predatesUncleanElection(log *commitlog.Log, o record.Offset, mp *metadata.P
 }
 
 // TruncateFullyAndStartAt deletes all records and restarts the log at the given offset, the leader's log start
-// offset. It blocks until the change is durable. It fails like TruncateDiverging, and while the log has records that tiered
-// storage lacks.
+// offset. It blocks until the change is durable. It fails like TruncateDiverging.
+//
+// It also fails while the log has records that tiered storage lacks, so that the replica can upload them first. If that upload fails, and
+// producers need this replica in the ISR, the log is scheduled to be quarantined and rebuilt instead.
 func (p *Partition) TruncateFullyAndStartAt(epoch record.LeaderEpoch, at record.Offset) error {
-	if onlyCopy := p.FindOnlyCopy(); !onlyCopy.IsEmpty() {
-		return fmt.Errorf("tiered storage lacks %s, so this replica keeps its log until it has uploaded them again", onlyCopy)
+	if lacking := p.FindLackingInTier(); !lacking.IsEmpty() {
+		if p.IsRepairFailing.Load() && p.IsBelowMinISR() {
+			markStale(p, epoch, errNotUploaded)
+		}
+		return fmt.Errorf("tiered storage lacks %s, so this replica keeps its log until it has uploaded them again", lacking)
 	}
 	return p.truncate(epoch, func(log *commitlog.Log) error { return log.TruncateFully(at) })
 }

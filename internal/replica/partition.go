@@ -32,6 +32,8 @@ type Partition struct {
 	Traffic *metrics.Topic // the topic's counters, resolved once
 	// IsUploading is set while the backup copies the log. The cleaner then purges nothing, as for a replica that catches up.
 	IsUploading atomic.Bool
+	// IsRepairFailing is set while the replica cannot upload the records that tiered storage lacks; see TruncateFullyAndStartAt.
+	IsRepairFailing atomic.Bool
 
 	hadLog bool // a log existed in an earlier run but was not found at startup
 	// displacedEnd is the end of the records that were found outside the assigned log directory and have not been

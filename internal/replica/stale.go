@@ -19,6 +19,7 @@ var (
 	errCompactionDiverged = errors.New("replica was compacted against records that the leader does not have")
 	errCommittedDiverged  = errors.New("replica has committed records that the leader does not have")
 	errCorruptDivergence  = errors.New("replica is corrupt where it diverges from the leader, and cannot be repaired")
+	errNotUploaded        = errors.New("replica is behind the leader's log start, and cannot upload its records that tiered storage lacks")
 )
 
 // errStale rejects fetch responses for a follower that is waiting to be rebuilt.

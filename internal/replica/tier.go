@@ -120,9 +120,9 @@ func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	return tier, true
 }
 
-// FindOnlyCopy returns the first offsets that the bucket is known to lack, and that this replica can upload again. The result is empty if
+// FindLackingInTier returns the first offsets that the bucket is known to lack, and that this replica can upload again. The result is empty if
 // there are none. The replica keeps those offsets until an upload has been reported.
-func (p *Partition) FindOnlyCopy() archive.Range {
+func (p *Partition) FindLackingInTier() archive.Range {
 	committed := p.progress()
 	if committed.Missing == "" {
 		return archive.Range{}
@@ -150,11 +150,11 @@ func (p *Partition) limitEviction(start record.Offset) record.Offset {
 		return start
 	}
 	isOpening := p.applied.Load() == nil || p.Log() == nil
-	if isOpening { // FindOnlyCopy does not see the log yet.
+	if isOpening { // FindLackingInTier does not see the log yet.
 		return min(start, p.Start())
 	}
-	if onlyCopy := p.FindOnlyCopy(); !onlyCopy.IsEmpty() {
-		return min(start, record.Offset(onlyCopy.First))
+	if lacking := p.FindLackingInTier(); !lacking.IsEmpty() {
+		return min(start, record.Offset(lacking.First))
 	}
 	return start
 }
@@ -163,10 +163,11 @@ func (p *Partition) limitEviction(start record.Offset) record.Offset {
 func (p *Partition) DescribeEviction(log *commitlog.Log) archive.Eviction {
 	local := log.BoundEvictedTimestamps()
 	committed := p.progress()
-	e := archive.Eviction{LeaderStart: int64(local.To), MaxTimestamp: committed.MaxTimestampBelow(int64(local.To)), HighestStart: int64(local.To)}
-	// The log knows the timestamps of its own evictions, and the metadata those of the earlier ones.
-	e.MaxTimestamp = min(e.MaxTimestamp, max(local.Max, committed.MaxTimestampBelow(int64(local.From))))
-	return e
+	// There are two upper bounds for the evicted timestamps. The metadata has one for all evicted records, which is tight only if their
+	// eviction was reported. The other combines the log's own evictions, from local.From on, with the metadata's bound for the earlier ones.
+	fromMetadata := committed.MaxTimestampBelow(int64(local.To))
+	combined := max(committed.MaxTimestampBelow(int64(local.From)), local.Max)
+	return archive.Eviction{LeaderStart: int64(local.To), MaxTimestamp: min(fromMetadata, combined), HighestStart: int64(local.To)}
 }
 
 // followTierStart raises the log's start to the chain's start without waiting for the next pass of retention, so that a
@@ -432,9 +433,12 @@ func (r *Replicas) restartAtTier(p *Partition, log *commitlog.Log) bool {
 	return err == nil
 }
 
-// listLostTransactions returns the transactions that are open in the committed chain, but that the log would never end, because it has
-// lost their records. The caller may know that the chain has the markers of all transactions that the log began below the offset
-// settledBelow, and otherwise passes 0.
+// listLostTransactions returns the transactions that are open in the committed chain, but that the log would never end. There are two
+// kinds of evidence for that:
+//
+//   - The log does not know the transaction's producer, as after a restart at the chain's end.
+//   - The transaction began below settledBelow, an offset below which every transaction of the log is known to have a marker that is
+//     uploaded. A caller that knows no such offset passes 0.
 func (p *Partition) listLostTransactions(log *commitlog.Log, settledBelow int64) (lost []commitlog.ProducerState) {
 	chain := p.tier()
 	if chain == nil || len(chain.Open) == 0 {
@@ -447,8 +451,8 @@ func (p *Partition) listLostTransactions(log *commitlog.Log, settledBelow int64)
 	for _, t := range archive.ChainOf(*chain).Open.Items() {
 		s, isKnown := known[record.ProducerID(t.ProducerID)]
 		isOpenInLog := isKnown && s.TxnStart >= 0
-		mayHaveMarkerInLog := isKnown && t.First >= settledBelow
-		if isOpenInLog || mayHaveMarkerInLog {
+		isLost := !isKnown || t.First < settledBelow
+		if isOpenInLog || !isLost {
 			continue
 		}
 		s.ID, s.Epoch, s.TxnStart = record.ProducerID(t.ProducerID), max(s.Epoch, record.ProducerEpoch(t.ProducerEpoch)), record.Offset(t.First)
