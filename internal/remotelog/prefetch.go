@@ -205,7 +205,10 @@ func (a *attempt) requestBlocks(o *object, offset, until, bytes, rangeBytes int6
 		if a.priority != ahead { // The response must have space for the whole range.
 			maxBytes = min(rangeBytes, bytes)
 		}
-		isComplete := i > firstBlock && size > bytes
+		// A consumer that has most of its next response in the cache gets no further download yet. Otherwise each of its reads would
+		// cause a request for a single block.
+		isWorthRequest := maxBytes >= rangeBytes*3/4 || a.reader.entries[o.blockKey(i)] != nil
+		isComplete := i > firstBlock && (size > bytes || !isWorthRequest)
 		if isComplete || a.requestBlock(o, i, until, maxBytes) == nil {
 			return offset, 0
 		}
