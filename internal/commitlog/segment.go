@@ -55,12 +55,13 @@ type segment struct {
 	writtenAt  time.Time
 	wasEvicted bool // checked may include bytes that were read back from the device, so it cannot be renewed
 
-	corruption error // the first evidence that it is corrupt, until it is repaired
+	inManifest bool // it has a manifest entry; guarded by Log.flushMu
+
 	incomplete bool  // batches are missing at its end
 	missing    bool  // all of its batches are, so its file is an empty placeholder
+	corruption error // the first evidence that it is corrupt, until it is repaired
 	// indexedTimestamp is the largest timestamp in the time index of an incomplete segment, or 0 if unknown.
 	indexedTimestamp int64
-	inManifest       bool // it has a manifest entry; guarded by Log.flushMu
 
 	txnScanMu diskLock // held while a lookup verifies txns; nil until then
 
