@@ -267,7 +267,12 @@ func IsClosed(c net.Conn) bool {
 	return end.closed
 }
 
+// opError wraps err as package net does. Clients depend on that shape: franz-go retries a request on a connection that was reset only
+// if the error includes an *os.SyscallError.
 func (c *conn) opError(op string, err error) error {
+	if errno, ok := err.(syscall.Errno); ok {
+		err = os.NewSyscallError(op, errno)
+	}
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }
 

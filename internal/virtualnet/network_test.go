@@ -174,8 +174,8 @@ func TestCloseAndReset(t *testing.T) {
 		}
 		a, b = pair(t, n)
 		n.Host(hostB).Kill()
-		if _, err := a.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("killed: %v", err)
+		if _, err := a.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) || !errors.As(err, new(*os.SyscallError)) {
+			t.Errorf("read from a killed peer: got %v, want ECONNRESET in an *os.SyscallError", err)
 		}
 		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("read in the killed process: got %v, want ErrClosed", err)
