@@ -77,8 +77,9 @@ func NewChain(number, offset int64) Chain {
 	return Chain{Number: number, Start: offset, End: offset, LastEpoch: -1, StableEnd: offset, MaxTimestamp: -1}
 }
 
-// IsEmpty reports whether the chain has no offsets, because nothing was uploaded or everything was deleted.
-func (c Chain) IsEmpty() bool { return c.Start == c.End }
+// IsEmpty reports whether the chain has no offsets, because nothing was uploaded or everything was deleted. That includes
+// a copy whose Start a reader has raised beyond End, in order to skip the offsets that it already has.
+func (c Chain) IsEmpty() bool { return c.Start >= c.End }
 
 // A Link is what a Chain needs to know about an uploaded object.
 type Link struct {

@@ -247,6 +247,31 @@ func TestRestoreResumesAfterACrash(t *testing.T) {
 	})
 }
 
+// The marker that aborts the open transaction takes the log of t-0 beyond the end of its chain. The restore is interrupted after that,
+// while it waits for the missing object of t-1.
+func TestRestoreResumesAfterItsAbortMarkers(t *testing.T) {
+	withSite(t, 1, func(source *site) {
+		source.CreateTopic("t", 2)
+		source.produce("t", "a")
+		source.beginTransaction("t", "open")
+		check(source.wire.ProduceSync(source.t.Context(), &kgo.Record{Topic: "t", Partition: 1, Key: []byte("b")}).FirstErr())
+		source.checkpoint()
+		source.Stop()
+		path := source.listObjects()[1]
+		check(os.Rename(path, path+".away"))
+
+		s := startSite(source.t, 1, "", allowRestore(fileURL(source.dir)))
+		s.do(change{Url: fileURL(source.dir)})
+		s.expectText(s.status().Restores[0].Problems, "t-1: object records/")
+		s.Stop()
+		check(os.Rename(path+".away", path))
+		s.Start()
+		s.connect()
+		time.Sleep(time.Minute)
+		s.expect(slices.Sorted(slices.Values(s.read("t"))), "[0:a 0:b]")
+	})
+}
+
 func TestAcceptedLossLeavesNoHole(t *testing.T) {
 	for _, spoil := range []func(string, []byte) error{removeFile, truncateFile} {
 		withBadObject(t, spoil, func(s *site, _ func()) {

@@ -115,6 +115,11 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 	frozen := h.newBucket(h.bucket.disk.Crash(vfs.Written, 0)) // in which the checkpoint does not expire
 	m := h.newStandalone(agedMachines + 2)
 	defer m.c.Close()
+	defer func() {
+		if h.t.Failed() {
+			h.t.Logf("the log of the node that restores checkpoint %d:\n%s", c.Name.Number, m.c.Log())
+		}
+	}()
 	m.c.configs["remote.storage.restore.urls"] = bucketURL
 	m.c.configureEnv = func(p *nodeProcess, env *node.Env) { env.OpenBucket = frozen.openFor(p) }
 	m.Start()
