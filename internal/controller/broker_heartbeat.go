@@ -31,7 +31,7 @@ func nextAction(img *metadata.Image, b *metadata.Broker, m *protocol.BrokerHeart
 	case m.CordonedLogDirs != nil && !slices.Equal(m.CordonedLogDirs, b.Cordoned):
 		return actionCordon
 	case b.Fenced && caughtUp && !m.WantFence && !m.WantShutDown && !b.InControlledShutdown &&
-		len(b.Dirs) > 0:
+		len(b.Dirs) > 0 && !mustRejoin(img, b.ID):
 		return actionUnfence
 	case !b.Fenced && m.WantFence:
 		return actionFence
@@ -41,6 +41,13 @@ func nextAction(img *metadata.Image, b *metadata.Broker, m *protocol.BrokerHeart
 		return actionContinueShutdown
 	}
 	return actionNone
+}
+
+// mustRejoin reports whether a cluster lists other members, but not the node of a registered broker. That happens when
+// the cluster removes a node that is still running. The broker stays fenced until its node has joined again, because
+// the other nodes know no address for it, and because admitNode rejects a new member whose ID has an unfenced broker.
+func mustRejoin(img *metadata.Image, id metadata.BrokerID) bool {
+	return img.HasNodes() && img.Node(id) == nil
 }
 
 // registeredBroker returns the broker with the given ID, or an error if it is not registered in that epoch.

@@ -57,6 +57,9 @@ func (i *Image) Node(id BrokerID) *Node {
 // Nodes yields the cluster members in ID order.
 func (i *Image) Nodes() iter.Seq[*Node] { return values(i.nodes) }
 
+// HasNodes reports whether the cluster has any member. It is false on a node that has always been standalone.
+func (i *Image) HasNodes() bool { return i.nodes.Len() > 0 }
+
 // NodesAt returns the members whose last known cluster listener address is address (host:port).
 func (i *Image) NodesAt(address string) (nodes []*Node) {
 	for n := range i.Nodes() {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/test/tier"
 )
@@ -84,6 +89,52 @@ func TestRemovedNodeRejoins(t *testing.T) {
 		img := m.process.node.Image()
 		if b := img.Broker(4); img.Topic("later") == nil || img.Node(4) == nil || b == nil || b.Fenced {
 			t.Fatalf("the node did not rejoin\n%s", c.Log())
+		}
+	})
+}
+
+// heartbeatDropper fails the heartbeats of broker 4 while isDropping is set.
+type heartbeatDropper struct {
+	transport  rpc.Caller
+	isDropping *atomic.Bool
+}
+
+func (d heartbeatDropper) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
+	if heartbeat, ok := m.(*protocol.BrokerHeartbeatRequest); ok && heartbeat.BrokerId == 4 && d.isDropping.Load() {
+		return rpc.Response{}, protocol.ErrRequestTimedOut
+	}
+	return d.transport.Call(ctx, to, m)
+}
+
+// TestRemovedNodeRejoinsAfterItsBrokerHasRegistered lets a decommissioned node resume its heartbeats just after the
+// cluster has removed the node. Its broker then registers again before the node repeats its join request.
+func TestRemovedNodeRejoinsAfterItsBrokerHasRegistered(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, 3, config.Map{})
+		defer c.Close()
+		var isDropping atomic.Bool
+		c.configureEnv = func(_ *nodeProcess, env *node.Env) {
+			env.Calls = func(transport rpc.Caller) rpc.Caller { return heartbeatDropper{transport, &isDropping} }
+		}
+		c.startNumbered(t)
+		c.addMachine()
+		c.complete(decommission(4))
+
+		isDropping.Store(true)
+		controller := c.Controller().process.node
+		for began := time.Now(); controller.Image().Node(4) != nil; time.Sleep(10 * time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Fatalf("the cluster did not remove the fenced node\n%s", c.Log())
+			}
+		}
+		time.Sleep(1100 * time.Millisecond) // until the balancer has forgotten how long the broker was down
+		isDropping.Store(false)
+
+		time.Sleep(20 * time.Second)
+		img := controller.Image()
+		if b := img.Broker(4); img.Node(4) == nil || b == nil || b.Fenced {
+			t.Fatalf("got the member %+v and the broker %+v, want a member with an unfenced broker\n%s", img.Node(4), b, c.Log())
 		}
 	})
 }
