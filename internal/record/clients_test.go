@@ -136,6 +136,9 @@ func TestReadsClientBatches(t *testing.T) {
 func allocated(n int, f func()) (objects, size float64) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // GC empties pools
+	// A pooled gzip decoder needs two runs to warm up. When the decoder enlarges its list of Huffman tables in the middle of
+	// a batch, it drops the tables of the earlier blocks, and allocates them once more in the next run.
+	f()
 	f()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
