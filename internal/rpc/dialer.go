@@ -73,7 +73,7 @@ func (d *Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, erro
 	conn, err := d.dialAny(ctx, network, l.cached, port)
 	if err != nil {
 		// Not wrapped: the node may have moved, so ECONNREFUSED must not make Probe report it dead.
-		return nil, fmt.Errorf("cached address of %s: %v", host, err)
+		return nil, fmt.Errorf("cached address of %s: %s", host, describeNetError(err))
 	}
 	return conn, nil
 }

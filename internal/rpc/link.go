@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -183,8 +186,24 @@ var errStopped = errors.New("node is shutting down")
 // unreachable wraps ErrUnreachable with a cause.
 type unreachable struct{ cause error }
 
-func (u unreachable) Error() string { return fmt.Sprintf("node is unreachable: %v", u.cause) }
+func (u unreachable) Error() string { return "node is unreachable: " + describeNetError(u.cause) }
 func (u unreachable) Unwrap() error { return ErrUnreachable }
+
+// describeNetError returns the text of err without the jargon of package net, because commands such as `jocko cluster health`
+// show the text to operators. For example, "dial tcp 10.0.0.3:9093: i/o timeout" becomes "10.0.0.3:9093: timed out".
+func describeNetError(err error) string {
+	failed, ok := errors.AsType[*net.OpError](err)
+	if !ok || failed.Addr == nil {
+		return fmt.Sprint(err)
+	}
+	reason := failed.Err.Error()
+	if failed.Timeout() {
+		reason = "timed out"
+	} else if errno, ok := errors.AsType[syscall.Errno](failed); ok {
+		reason = errno.Error()
+	}
+	return strings.Replace(err.Error(), failed.Error(), failed.Addr.String()+": "+reason, 1)
+}
 
 // IsSecretMismatch reports whether a call failed because the two nodes do not share a cluster secret.
 func IsSecretMismatch(err error) bool {
