@@ -57,7 +57,7 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		return nil, err
 	}
 	s.transport.DialContext = o.Dial
-	s.transport.MaxIdleConnsPerHost = 64
+	s.transport.MaxIdleConnsPerHost = 128
 	s.transport.ResponseHeaderTimeout = 0 // see watchdog
 	s.credentials = credentials.New(&credentialChain{
 		Chain: credentials.Chain{Providers: []credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)}},

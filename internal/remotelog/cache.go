@@ -19,8 +19,9 @@ const (
 	// metadataBudget bounds the memory of the outlines, pages and indexes that are not in use, in bytes. Their downloads never wait
 	// for it, because no block can be found without them.
 	metadataBudget = 32 << 20
-	// maxDownloads bounds the downloads that run at once.
-	maxDownloads = 64
+	// maxDownloads bounds the downloads that run at once. A consumer with small fetches requests a single block at a time, so it takes
+	// this many downloads to make use of blockBudget. Package bucket keeps as many idle connections.
+	maxDownloads = 128
 
 	// protectedTime is how long no download may displace an unread block, after the block's arrival or its last use.
 	protectedTime = 2 * time.Second

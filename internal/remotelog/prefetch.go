@@ -22,7 +22,7 @@ const (
 	// minObjectBytes is the least that an object counts for. A quiet partition has tiny objects, each of which costs a request.
 	minObjectBytes = 32 << 10
 	// maxAheadObjects bounds the objects that one attempt requests.
-	maxAheadObjects = maxDownloads * 3 / 4
+	maxAheadObjects = 48
 )
 
 // An Allowance limits the downloads that one pass of a fetch over its partitions requests, to what its next response can hold. Without
