@@ -43,6 +43,7 @@ func TestDoctorPassesRoutineOperations(t *testing.T) {
 		s.Machines = append(s.Machines, added)
 		added.Start()
 		<-added.Ready()
+		time.Sleep(time.Second) // The doctor asks another broker, whose metadata can be a moment behind.
 		s.expect("doctor", exitOK, "broker 4 has 0 replicas")
 		s.expect("cluster rebalance", exitOK)
 		s.expect("doctor", exitOK)
