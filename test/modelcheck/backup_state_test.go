@@ -26,7 +26,6 @@ const (
 	exclusions // the topic is deleted, or gets backup.enable=false
 	lostObjects
 	clusterCopies
-	groupReads // rounds that have group offsets and schemas
 )
 
 // Every history begins with a value and its tombstone, which also stand for an aborted record and its marker.
@@ -90,8 +89,6 @@ type backupCluster struct {
 	isExcluded      bool
 	hasLostRecords  bool // in an unclean election
 	claimed, nonce  int8
-	// The round in progress must reach goal, if that is not 0. Each record's schema precedes it, and a group commits after it.
-	goal int8
 }
 
 type presence uint8

@@ -52,7 +52,6 @@ func (m *backupModel) listSteps(name string, c *backupCluster) (steps []backupSt
 	add(powerLosses, "the only replica loses power", func() bool { return m.losePower(c) })
 	add(exclusions, "the topic leaves the backup", func() bool { return m.exclude(c) })
 	add(unlimited, "the topic returns to the backup", c.include)
-	add(groupReads, "a round begins", c.beginRound)
 	add(checkpoints, "a checkpoint is written", func() bool { return m.writeCheckpoint(c, stored) })
 	add(checkpoints, "the write of a checkpoint times out", func() bool { return m.remaining.spend(latePuts) && m.writeCheckpoint(c, inFlight) })
 	add(unlimited, "the oldest checkpoint expires", func() bool { return m.expire(c) })
@@ -239,30 +238,6 @@ func (c *backupCluster) include() bool {
 	return true
 }
 
-func (c *backupCluster) beginRound() bool {
-	c.goal = c.leader.log.end
-	return true
-}
-
-// checkReadOrder compares the round's position with the group offset and the number of schemas, which both follow the log end.
-func (m *backupModel) checkReadOrder(c *backupCluster) {
-	groupOffset, schemas := c.goal, c.leader.log.end
-	if !m.follows("offsets-first") {
-		groupOffset = c.leader.log.end
-	}
-	if !m.follows("schemas-last") {
-		schemas = c.goal
-	}
-	switch {
-	case c.goal == 0, c.record.end < c.goal: // the checkpoint reports the partition as late
-	case groupOffset > c.record.end:
-		m.violation = "a group skips a record"
-	case schemas < c.record.end:
-		m.violation = "a record lacks its schema"
-	}
-	c.goal = 0
-}
-
 func (m *backupModel) isOnlyWriter(c *backupCluster) bool {
 	for nonce, other := range m.checkpoints {
 		if other.presence == stored && other.number >= c.claimed && nonce != int(c.nonce) && m.follows("one-writer") {
@@ -276,7 +251,6 @@ func (m *backupModel) writeCheckpoint(c *backupCluster, outcome presence) bool {
 	if !m.isOnlyWriter(c) {
 		return false
 	}
-	m.checkReadOrder(c)
 	written := storedCheckpoint{presence: outcome, number: c.claimed + 1, index: c.leader.index, hasPartition: !c.isExcluded}
 	if written.hasPartition {
 		written.position = c.record

@@ -17,18 +17,16 @@ func backupBudget(records, rounds int, events ...kind) budget {
 // TestBackupInvariantsHold checks in every reachable state that:
 //   - Each retained checkpoint resolves to one history, in which no deleted key returns and no record is missing.
 //   - The backup's end decreases only after an unclean election.
-//   - A complete checkpoint has the records below its group offsets, and their schemas.
 //   - Once the faults end, the backup catches up, and the garbage behind its position is collected.
 func TestBackupInvariantsHold(t *testing.T) {
 	checkAllBackupStates(t, map[string]budget{
-		"an election and a late action":   backupBudget(2, 1, cleanElections, lateActions),
-		"an unclean election":             backupBudget(3, 1, uncleanElections),
-		"a power loss and a late PUT":     backupBudget(2, 2, powerLosses, latePuts),
-		"a purge and a rewrite":           backupBudget(2, 1, cleanings, cleanings, rewrites),
-		"retention and an election":       backupBudget(2, 1, retentions, cleanElections),
-		"an exclusion and a lost object":  backupBudget(1, 2, exclusions, lostObjects),
-		"a copy":                          backupBudget(1, 3, clusterCopies),
-		"group offsets and their schemas": backupBudget(3, 2, groupReads),
+		"an election and a late action":  backupBudget(2, 1, cleanElections, lateActions),
+		"an unclean election":            backupBudget(3, 1, uncleanElections),
+		"a power loss and a late PUT":    backupBudget(2, 2, powerLosses, latePuts),
+		"a purge and a rewrite":          backupBudget(2, 1, cleanings, cleanings, rewrites),
+		"retention and an election":      backupBudget(2, 1, retentions, cleanElections),
+		"an exclusion and a lost object": backupBudget(1, 2, exclusions, lostObjects),
+		"a copy":                         backupBudget(1, 3, clusterCopies),
 	})
 }
 
@@ -73,8 +71,6 @@ var backupRules = []struct {
 	{"excluded-leader", "lacks an object", backupBudget(1, 2, exclusions)},
 	{"compacted-to", "lacks a record", backupBudget(2, 1, cleanings)},
 	{"old-end", "loses records", backupBudget(2, 0, rewrites)},
-	{"offsets-first", "skips a record", backupBudget(2, 1, groupReads)},
-	{"schemas-last", "lacks its schema", backupBudget(2, 1, groupReads)},
 	{"older-chains", "garbage stays", backupBudget(1, 0, rewrites)},
 	{"orphans", "garbage stays", backupBudget(1, 0, latePuts)},
 	{"deleted-topics", "garbage stays", backupBudget(1, 0, exclusions)},

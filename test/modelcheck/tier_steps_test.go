@@ -11,7 +11,7 @@ import (
 
 // transactions is the event that makes the first record a transaction, whose marker is the second. Here, retentions are requests
 // to delete records, and latePuts are uploads that are repeated.
-const transactions = groupReads + 1
+const transactions = clusterCopies + 1
 
 type tierRequest struct {
 	epoch  int8 // 0 if there is none
