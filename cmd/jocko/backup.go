@@ -18,7 +18,7 @@ import (
 func newBackup() *cobra.Command {
 	commands := []*cobra.Command{
 		newBackupStatus(), newBackupCheckpoint(), newBackupList(), newBackupVerify(), newBackupRestore(), newBackupExport(), newBackupReset(),
-		newBackupAcceptLoss(),
+		newBackupExpire(), newBackupAcceptLoss(),
 	}
 	for _, cmd := range commands {
 		cmd.Args = cobra.MatchAll(checkURLSyntax, cmd.Args)

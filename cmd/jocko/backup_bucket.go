@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -17,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
@@ -59,7 +61,7 @@ func (f *checkpointFlags) parseAt(text string) (err error) {
 
 // read returns the selected checkpoint of a backup.
 func (f *checkpointFlags) read(cmd *cobra.Command, b *archive.Backup) (*archive.Checkpoint, error) {
-	c, err := b.Read(cmd.Context(), f.number, f.atMs)
+	c, err := b.Select(cmd.Context(), f.number, f.atMs)
 	if errors.As(err, new(*archive.CorruptError)) {
 		err = fmt.Errorf("%w; choose another with --at", err)
 	}
@@ -161,6 +163,7 @@ type bucketTopic struct {
 	Offsets    int64    `json:"offsets"`
 	Size       int64    `json:"size"`
 	Late       []string `json:"late,omitempty"`
+	Inexact    string   `json:"inexact,omitempty"` // why the topic may be from another moment than the others
 	Problems   []string `json:"problems,omitempty"`
 }
 
@@ -169,6 +172,7 @@ type bucketCheckpoint struct {
 	BackupID   string `json:"backup_id"`
 	Checkpoint int64  `json:"checkpoint"`
 	TimeMs     int64  `json:"time_ms"`
+	IsExact    bool   `json:"exact"`
 }
 
 func describeCheckpoint(b *archive.Backup, c *archive.Checkpoint, versions []archive.TopicVersion) bucketBackup {
@@ -179,24 +183,40 @@ func describeCheckpoint(b *archive.Backup, c *archive.Checkpoint, versions []arc
 	for _, v := range versions {
 		t := bucketTopic{
 			Topic: v.Topic.Name, ID: v.Topic.ID.String(), State: "deleted", Checkpoint: v.Checkpoint.Name.Number,
-			CompleteMs: v.Topic.CompleteMs(), Partitions: len(v.Topic.Partitions),
+			CompleteMs: v.Topic.CompleteMs(), Partitions: len(v.Topic.Partitions), Inexact: v.Topic.Inexact,
 		}
 		t.Offsets, t.Size = v.Topic.Size()
 		if v.Checkpoint == c {
 			t.State = "live"
-		} else if slices.Contains(c.Excluded, t.Topic) {
+		} else if slices.Contains(c.Excluded, t.Topic) && !v.Checkpoint.Name.IsFinal() {
 			t.State = "excluded"
 		}
 		for i, p := range v.Topic.Partitions {
 			if p.IsPartial {
 				t.Late = append(t.Late, fmt.Sprintf("%s-%d has never been uploaded completely", t.Topic, i))
-			} else if p.TimeMs < v.Checkpoint.Name.Time.UnixMilli() {
+			} else if p.TimeMs < v.Checkpoint.CutMs {
 				t.Late = append(t.Late, fmt.Sprintf("%s-%d is complete only up to %s", t.Topic, i, timeOrDash(p.TimeMs)))
 			}
 		}
 		result.Topics = append(result.Topics, t)
 	}
 	return result
+}
+
+// formatCheckpointTime includes the milliseconds. With only the seconds, --at would select the checkpoint before.
+func formatCheckpointTime(ms int64) string {
+	return archive.Name{Time: time.UnixMilli(ms).UTC()}.FormatTime()
+}
+
+// listInexact returns a line for each reason, with the topics to which it applies.
+func listInexact(topicsByReason map[string][]string) (lines []string) {
+	const maxNames = 50
+	for _, reason := range slices.Sorted(maps.Keys(topicsByReason)) {
+		if reason != "" {
+			lines = append(lines, health.Abbreviate(topicsByReason[reason], maxNames)+": "+reason)
+		}
+	}
+	return lines
 }
 
 func formatCompleteTime(ms int64) string {
@@ -208,7 +228,7 @@ func formatCompleteTime(ms int64) string {
 
 func printBucketBackup(w io.Writer, b bucketBackup) error {
 	fmt.Fprintf(w, "Backup %s of cluster %s, since %s\nCheckpoint %d at %s\n", oneLine(b.BackupID), oneLine(b.ClusterID), timeOrDash(b.OldestMs),
-		b.Checkpoint, timeOrDash(b.TimeMs))
+		b.Checkpoint, formatCheckpointTime(b.TimeMs))
 	switch {
 	case len(b.ReleasedBy) > 0 && len(b.NeededBy) > 0:
 		fmt.Fprintf(w, "Backup %s no longer needs this one. Delete this one only if you will not restore from backup %s, which refers to it.\n",
@@ -224,7 +244,11 @@ func printBucketBackup(w io.Writer, b bucketBackup) error {
 	var rows [][]string
 	var late []string
 	var size int64
+	inexact := make(map[string][]string)
 	for _, t := range b.Topics {
+		if len(t.Late) == 0 {
+			inexact[t.Inexact] = append(inexact[t.Inexact], t.Topic)
+		}
 		rows = append(rows, []string{
 			t.Topic, t.ID, t.State, fmt.Sprint(t.Partitions), fmt.Sprint(t.Offsets), config.HumanBytes(t.Size), formatCompleteTime(t.CompleteMs),
 		})
@@ -234,6 +258,7 @@ func printBucketBackup(w io.Writer, b bucketBackup) error {
 	header := []string{"TOPIC", "ID", "STATE", "PARTITIONS", "OFFSETS", "SIZE", "UP TO"}
 	err := writeTotals(w, header, rows, count(len(rows), "topic"), config.HumanBytes(size))
 	printPhrases(w, "Late", late)
+	printPhrases(w, "Inexact", listInexact(inexact))
 	printPhrases(w, "Excluded by backup.enable, or being restored", b.Excluded)
 	return err
 }
@@ -280,11 +305,11 @@ func listCheckpoints(cmd *cobra.Command, format outputFormat, backups []*archive
 	var rows [][]string
 	for _, b := range backups {
 		for _, n := range b.Checkpoints {
-			results = append(results, bucketCheckpoint{b.ID, n.Number, n.Time.UnixMilli()})
-			rows = append(rows, []string{b.ID, fmt.Sprint(n.Number), n.Time.Format(time.RFC3339)})
+			results = append(results, bucketCheckpoint{b.ID, n.Number, n.Time.UnixMilli(), !n.IsInexact})
+			rows = append(rows, []string{b.ID, fmt.Sprint(n.Number), n.FormatTime(), fmt.Sprint(!n.IsInexact)})
 		}
 	}
-	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME"}, rows)
+	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME", "EXACT"}, rows)
 }
 
 // successors has for each backup the IDs of the later backups that have it as a predecessor, and of those that formerly had.
@@ -316,6 +341,15 @@ func findSuccessors(cmd *cobra.Command, backups []*archive.Backup) (s successors
 	return s, failed
 }
 
+// keepLastVersions drops the live version of each topic that also has a later, final checkpoint.
+func keepLastVersions(versions []archive.TopicVersion) []archive.TopicVersion {
+	hasFinal := make(map[archive.TopicID]bool)
+	for _, v := range versions {
+		hasFinal[v.Topic.ID] = hasFinal[v.Topic.ID] || v.Checkpoint.Name.IsFinal()
+	}
+	return slices.DeleteFunc(versions, func(v archive.TopicVersion) bool { return hasFinal[v.Topic.ID] && !v.Checkpoint.Name.IsFinal() })
+}
+
 func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archive.Backup, selected checkpointFlags, later successors,
 ) (failed error) {
 	results := []bucketBackup{}
@@ -324,6 +358,7 @@ func listBucketTopics(cmd *cobra.Command, format outputFormat, backups []*archiv
 		if err == nil {
 			var versions []archive.TopicVersion
 			versions, err = backup.ListVersions(cmd.Context(), b, c, nil)
+			versions = keepLastVersions(versions)
 			result := describeCheckpoint(b, c, versions)
 			result.NeededBy, result.ReleasedBy = later.neededBy[b.ID], later.releasedBy[b.ID]
 			results = append(results, result)

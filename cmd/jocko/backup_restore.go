@@ -40,8 +40,16 @@ with --topic or --all. Records keep their offsets, and nothing is overwritten. T
 by default their remote.storage.url, with their own credentials. Any other URL must be in their
 remote.storage.restore.urls. Clients do not see a topic until it is complete.
 
-Ctrl-C only stops waiting: run the same command to wait again, or add --cancel to stop the work.`,
+Run it with --dry-run first. The plan names the groups that you must stop, and the Kafka Streams
+applications that must delete their local state.
+
+If a producer has created a deleted topic again, add --replace. The cluster then backs the existing
+topic up, deletes it, and restores the earlier one in its place.
+
+Ctrl-C only stops waiting: run the same command to wait again, or add --cancel to stop the work.
+The exit code is 1 if nothing was restored, and 3 if a restored topic is incomplete or inexact.`,
 		Example: `  jocko backup restore --topic orders
+  jocko backup restore --topic orders --replace
   jocko backup restore --topic orders --as orders-before --at 2h
   jocko backup restore s3://backups/prod --all --dry-run`,
 		Args: optionalURL,
@@ -51,6 +59,7 @@ Ctrl-C only stops waiting: run the same command to wait again, or add --cancel t
 	f.StringSliceVar(&o.change.Topics, "topic", nil, "restore the topic with this `name` or ID (repeatable)")
 	f.BoolVar(&o.all, "all", false, "restore all topics, and the ACLs, quotas and group configs")
 	f.StringVar(&o.change.NewName, "as", "", "restore the only topic under another `name`")
+	f.BoolVar(&o.change.Replace, "replace", false, "back up and delete an existing topic of the same name")
 	f.BoolVar(&o.change.SkipExisting, "skip-existing", false, "skip the topics that exist and have had records")
 	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the retention limits, which may delete restored records at once")
 	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "begin each partition after its last missing or corrupt object")
@@ -58,6 +67,8 @@ Ctrl-C only stops waiting: run the same command to wait again, or add --cancel t
 	f.BoolVar(&o.detach, "detach", false, "start the restore without waiting for it")
 	f.BoolVar(&o.cancel, "cancel", false, "stop the restore, and delete the topics that it has not completed")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all")
+	cmd.MarkFlagsMutuallyExclusive("replace", "all")
+	cmd.MarkFlagsMutuallyExclusive("replace", "skip-existing")
 	o.selected.add(cmd)
 	o.confirmation.addFlags(cmd)
 	o.conn.addFlags(cmd)
@@ -75,12 +86,16 @@ type restoreResult struct {
 	Quotas     int32           `json:"quotas"`
 	Notes      []string        `json:"notes,omitempty"`
 	Blockers   []string        `json:"blockers,omitempty"`
+
+	CreatedACLs         []string `json:"created_acls,omitempty"`
+	RunningGroups       []string `json:"running_groups,omitempty"`       // must be stopped before the restore
+	StreamsApplications []string `json:"streams_applications,omitempty"` // must delete their local state
 }
 
 type restoredTopic struct {
 	Topic       string   `json:"topic"`
 	Source      string   `json:"source"`
-	Result      string   `json:"result"` // planned, restoring, restored, failed, skipped or canceled
+	Result      string   `json:"result"` // planned, restoring, restored, unchanged, failed, skipped or canceled
 	CompleteMs  int64    `json:"complete_ms"`
 	Partitions  int32    `json:"partitions"`
 	Offsets     int64    `json:"offsets"`
@@ -89,11 +104,15 @@ type restoredTopic struct {
 	Retention   []string `json:"original_retention,omitempty"`
 	LostOffsets int64    `json:"lost_offsets"`
 	Problems    []string `json:"problems,omitempty"`
+	IsFinal     bool     `json:"at_deletion"`           // the topic is restored as it was just before its deletion
+	Inexact     string   `json:"inexact,omitempty"`     // why the topic may lack records, or be from another moment than the others
+	ReplacedID  string   `json:"replaced_id,omitempty"` // the existing topic that the restore deletes
 }
 
 const (
 	resultRestoring = "restoring"
 	resultSkipped   = "skipped"
+	resultUnchanged = "unchanged" // An earlier command has restored the topic.
 	resultCanceled  = "canceled"
 )
 
@@ -110,10 +129,8 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	}
 	o.change.Action = protocol.BackupRestore
 	o.change.BackupId, o.change.Checkpoint, o.change.AtMs = o.selected.backup, o.selected.number, o.selected.atMs
-	if o.change.IgnoreSpace {
-		if err := o.confirmation.confirm(cmd, func(w io.Writer) (string, error) { return o.describeIgnoredSpace(cmd, w) }); err != nil {
-			return err
-		}
+	if err := o.confirmation.confirm(cmd, func(w io.Writer) (string, error) { return o.describeRisks(cmd, w) }); err != nil {
+		return err
 	}
 	r, err := o.send(cmd, o.confirmation.dryRun)
 	if err != nil {
@@ -124,7 +141,7 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	if format.json() {
 		out = io.Discard
 	}
-	err = cmp.Or(r.printPlan(out), listFailure("nothing was restored", r.Blockers))
+	err = cmp.Or(r.printPlan(out), r.checkRestoresAnything())
 	switch {
 	case err != nil, o.confirmation.dryRun:
 	case o.detach:
@@ -143,14 +160,42 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	return err
 }
 
-// describeIgnoredSpace writes the plan, whose notes compare its size with the free space, and returns the prompt for --ignore-space.
-func (o *backupRestore) describeIgnoredSpace(cmd *cobra.Command, w io.Writer) (string, error) {
+// describeRisks writes the plan and returns a prompt, if the restore would do something that the operator should confirm.
+func (o *backupRestore) describeRisks(cmd *cobra.Command, w io.Writer) (string, error) {
 	plan, err := o.send(cmd, true)
 	if err != nil {
 		return "", err
 	}
-	err = cmp.Or(plan.printPlan(w), listFailure("nothing was restored", plan.Blockers))
-	return "Restore, even if the brokers must delete other topics' oldest records to make space?", err
+	var risks []string
+	if slices.ContainsFunc(plan.Topics, func(t restoredTopic) bool { return t.ReplacedID != "" }) {
+		risks = append(risks, "the existing topic is deleted")
+	}
+	if len(plan.RunningGroups) > 0 {
+		risks = append(risks, "running consumers may skip records")
+	}
+	if o.change.IgnoreSpace {
+		risks = append(risks, "the brokers may delete other topics' oldest records to make space")
+	}
+	if len(risks) == 0 || plan.checkRestoresAnything() != nil { // The command then prints the plan, and fails with the reason.
+		return "", nil
+	}
+	return "Restore, although " + strings.Join(risks, ", and ") + "?", plan.printPlan(w)
+}
+
+// checkRestoresAnything returns an error if the plan is blocked, or changes nothing.
+func (r *restoreResult) checkRestoresAnything() error {
+	if len(r.Blockers) > 0 {
+		return listFailure("nothing was restored", r.Blockers)
+	}
+	if r.ACLs+r.Quotas > 0 || len(r.Topics) == 0 || slices.ContainsFunc(r.Topics, restoredTopic.isChanged) {
+		return nil
+	}
+	return errors.New("nothing was restored, because each topic was skipped or has been restored by an earlier command")
+}
+
+// isChanged reports whether the command restores the topic, or waits for its restore.
+func (t restoredTopic) isChanged() bool {
+	return t.Result != resultSkipped && t.Result != resultUnchanged
 }
 
 func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
@@ -161,17 +206,26 @@ func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, e
 	if err != nil {
 		return nil, err
 	}
-	result := &restoreResult{r.BackupId, r.Checkpoint, r.TimeMs, []restoredTopic{}, r.AclCount, r.QuotaCount, r.Notes, r.Blockers}
+	result := &restoreResult{
+		BackupID: r.BackupId, Checkpoint: r.Checkpoint, TimeMs: r.TimeMs, Topics: []restoredTopic{}, ACLs: r.AclCount, Quotas: r.QuotaCount,
+		Notes: r.Notes, Blockers: r.Blockers, CreatedACLs: r.Acls, RunningGroups: r.RunningGroups, StreamsApplications: r.StreamsApplications,
+	}
 	for _, t := range r.Topics {
 		switch t.State {
 		case "new", "resumed":
 			t.State = resultOf(dryRun || len(r.Blockers) > 0, resultRestoring)
 		case resultCanceled:
 			t.State = resultOf(dryRun, t.State)
+		case client.RestoreDone:
+			t.State = resultUnchanged
+		}
+		var replacedID string
+		if t.ReplacedId != (protocol.UUID{}) {
+			replacedID = t.ReplacedId.String()
 		}
 		result.Topics = append(result.Topics, restoredTopic{
 			Topic: t.Name, Source: t.SourceName, Result: t.State, CompleteMs: t.CompleteMs, Partitions: t.PartitionCount,
-			Offsets: t.Offsets, Size: t.Bytes, Groups: t.GroupCount, Retention: t.Retention,
+			Offsets: t.Offsets, Size: t.Bytes, Groups: t.GroupCount, Retention: t.Retention, IsFinal: t.IsFinal, Inexact: t.Inexact, ReplacedID: replacedID,
 		})
 	}
 	return result, nil
@@ -220,19 +274,39 @@ func (r *restoreResult) printPlan(w io.Writer) error {
 		if t.Source != t.Topic {
 			name += " (from " + t.Source + ")"
 		}
-		rows = append(rows, []string{
-			name, fmt.Sprint(t.Partitions), fmt.Sprint(t.Offsets), config.HumanBytes(t.Size), fmt.Sprint(t.Groups), formatCompleteTime(t.CompleteMs), t.Result,
-		})
+		upTo := formatCompleteTime(t.CompleteMs)
+		if t.IsFinal && t.Inexact == "" {
+			upTo += " (its deletion)"
+		}
+		rows = append(rows, []string{name, fmt.Sprint(t.Partitions), fmt.Sprint(t.Offsets), config.HumanBytes(t.Size), fmt.Sprint(t.Groups), upTo, t.Result})
 	}
-	if len(rows) > 0 {
-		fmt.Fprintf(w, "Backup %s, checkpoint %d at %s\n", r.BackupID, r.Checkpoint, timeOrDash(r.TimeMs))
+	if slices.ContainsFunc(r.Topics, func(t restoredTopic) bool { return t.IsFinal }) {
+		fmt.Fprintf(w, "Backup %s\n", r.BackupID)
+	} else if len(rows) > 0 {
+		fmt.Fprintf(w, "Backup %s, checkpoint %d at %s\n", r.BackupID, r.Checkpoint, formatCheckpointTime(r.TimeMs))
 	}
 	err := printRows(w, []string{"TOPIC", "PARTITIONS", "OFFSETS", "SIZE", "GROUPS", "UP TO", "STATE"}, rows, len(rows))
 	if r.ACLs+r.Quotas > 0 {
 		fmt.Fprintf(w, "with %s and %s\n", count(int(r.ACLs), "ACL"), count(int(r.Quotas), "quota"))
 	}
+	for _, acl := range r.CreatedACLs { // Unlike the other lists, this one is never shortened.
+		fmt.Fprintln(w, "  - ACL", oneLine(acl))
+	}
+	printPhrases(w, "Inexact", r.listInexact())
 	printPhrases(w, "Notes", r.Notes)
+	printPhrases(w, "Stop these groups before the restore, because a running consumer can skip records", r.RunningGroups)
+	printPhrases(w, "Stop these Kafka Streams applications, and delete their local state (state.dir) on every instance", r.StreamsApplications)
 	return err
+}
+
+func (r *restoreResult) listInexact() []string {
+	topicsByReason := make(map[string][]string)
+	for _, t := range r.Topics {
+		if t.isChanged() {
+			topicsByReason[t.Inexact] = append(topicsByReason[t.Inexact], t.Topic)
+		}
+	}
+	return listInexact(topicsByReason)
 }
 
 // await updates r until each topic is restored, has failed or is gone, and shows the progress. It outlasts restarts.
@@ -283,7 +357,7 @@ func newRestoreWatch(stderr io.Writer, r *restoreResult, settleTime time.Duratio
 		stderr: stderr, pending: make(map[string]*restoredTopic), settleTime: settleTime, printed: make(map[string]bool), loggedAt: time.Now(),
 	}
 	for i, t := range r.Topics {
-		if t.Result != resultSkipped {
+		if t.isChanged() {
 			w.pending[t.Topic] = &r.Topics[i]
 			w.total += t.Size
 		}
@@ -360,15 +434,21 @@ func (r *restoreResult) reportOutcome(w io.Writer) error {
 		}
 	}
 	if restored > 0 {
-		fmt.Fprintf(w, "%s restored. Restart the consumers that have kept a position from before.\n", count(restored, "topic"))
-		printPhrases(w, "Lost", lost)
+		fmt.Fprintf(w, "%s restored. A client that has kept a position or local state from before must discard it.\n", count(restored, "topic"))
 		r.printRetention(w)
 	}
+	incomplete := listFailure("the restore is incomplete", slices.Concat(lost, r.listInexact()))
 	err := listFailure("the restore has failed", failed)
 	if err != nil {
 		err = fmt.Errorf("%w\n%s", err, failedRestoreAdvice)
 	}
-	return errors.Join(err, listFailure("topics were canceled or deleted during the restore", gone))
+	if err = errors.Join(err, listFailure("topics were canceled or deleted during the restore", gone)); err != nil {
+		return errors.Join(err, incomplete)
+	}
+	if incomplete != nil {
+		return &unknownError{incomplete}
+	}
+	return nil
 }
 
 func (r *restoreResult) printRetention(w io.Writer) {

@@ -54,8 +54,12 @@ func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
 		field("Backup", s.BackupID)
 		field("Schedule", fmt.Sprintf("every %s, kept for %s", duration(s.IntervalMs), duration(s.RetentionMs)))
 	}
+	if s.GraceUntilMs > 0 {
+		field("Warning", fmt.Sprintf("backup.retention.ms was lowered from %s, and older checkpoints will be deleted at %s. "+
+			"To keep them, raise it again. To delete them now, run `jocko backup expire`.", duration(s.GraceRetentionMs), timeOrDash(s.GraceUntilMs)))
+	}
 	if s.State != client.BackupOff && s.Checkpoint > 0 {
-		field("Checkpoint", fmt.Sprintf("%d at %s", s.Checkpoint, timeOrDash(s.CheckpointMs)))
+		field("Checkpoint", fmt.Sprintf("%d at %s", s.Checkpoint, formatCheckpointTime(s.CheckpointMs)))
 		field("Age", millisOrUnknown(s.AgeMs))
 		field("Contents", fmt.Sprintf("%s (%d late), %s", count(int(s.TopicCount), "topic"), s.LateTopicCount, config.HumanBytes(s.Size)))
 		field("Requests", fmt.Sprintf("about %d per month", s.RequestsPerMonth))
@@ -112,9 +116,9 @@ func newBackupCheckpoint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "checkpoint",
 		Short: "Bring the online backup up to date now",
-		Long: `Upload the newest records and write a checkpoint now, for example before a risky change. If some
-partitions are still late after about a minute, the command names them and exits with 1. Their
-upload continues, so you can repeat it.`,
+		Long: `Upload the newest records and write a checkpoint now, for example before a risky change. If a fault
+makes the checkpoint inexact, or some partitions are still late after about a minute, the command
+names them and exits with 1. The uploads continue, so you can repeat it.`,
 		Example:           `  jocko backup checkpoint`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -123,7 +127,7 @@ upload continues, so you can repeat it.`,
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf("checkpoint %d of backup %s written at %s", r.Checkpoint, r.BackupId, timeOrDash(r.TimeMs))
+			text := fmt.Sprintf("checkpoint %d of backup %s written at %s", r.Checkpoint, r.BackupId, formatCheckpointTime(r.TimeMs))
 			if dryRun {
 				text = "a checkpoint would be written"
 			}
@@ -199,6 +203,79 @@ while jocko backup list shows it as needed.`,
 				text += "\n" + pending.Error()
 			}
 			return backupChange{BackupID: r.BackupId, Result: "reset", Late: r.Blockers}.print(cmd, format, text)
+		},
+	}
+	confirmation.addFlags(cmd)
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+// expiry is the JSON output of backup expire.
+type expiry struct {
+	Result string `json:"result"` // planned or expired
+	// Checkpoints counts those that are deleted, and UntilMs is the time of the newest of them.
+	Checkpoints int      `json:"checkpoints"`
+	UntilMs     int64    `json:"until_ms"`
+	Notes       []string `json:"notes,omitempty"`
+}
+
+func printExpiry(w io.Writer, e expiry) error {
+	verb := "are being deleted"
+	if e.Result == client.ResultPlanned {
+		verb = "would be deleted"
+	}
+	if e.Checkpoints == 0 {
+		fmt.Fprintln(w, "No checkpoint is older than backup.retention.ms.")
+	} else {
+		fmt.Fprintf(w, "The checkpoints up to %s (%d in all) %s, with the deleted topics and records that only they have.\n",
+			timeOrDash(e.UntilMs), e.Checkpoints, verb)
+	}
+	printPhrases(w, "Notes", e.Notes)
+	return nil
+}
+
+func newBackupExpire() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var confirmation consent
+	cmd := &cobra.Command{
+		Use:   "expire",
+		Short: "Apply a lower backup.retention.ms now",
+		Long: `Delete the checkpoints that are older than backup.retention.ms now. After that config is lowered, the
+cluster otherwise waits for a day, so that a mistyped value can be corrected. Use this command if
+the bucket is full, or if deleted records must leave it sooner.`,
+		Example: `  jocko config set cluster backup.retention.ms=86400000
+  jocko backup expire`,
+		Args:              maxArgs(0),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			expire := func(dryRun bool) (expiry, error) {
+				r, err := changeBackup(cmd, &conn, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupExpire}, dryRun)
+				if err != nil {
+					return expiry{}, err
+				}
+				e := expiry{Result: resultOf(dryRun, "expired"), Checkpoints: len(r.Checkpoints), Notes: r.Notes}
+				if e.Checkpoints > 0 {
+					e.UntilMs = r.Checkpoints[e.Checkpoints-1].TimeMs
+				}
+				return e, nil
+			}
+			describeLoss := func(w io.Writer) (string, error) {
+				planned, err := expire(true)
+				if err != nil {
+					return "", err
+				}
+				return "Apply backup.retention.ms now?", printExpiry(w, planned)
+			}
+			if err := confirmation.confirm(cmd, describeLoss); err != nil {
+				return err
+			}
+			e, err := expire(confirmation.dryRun)
+			if err != nil {
+				return err
+			}
+			return printResult(cmd.OutOrStdout(), format, e, printExpiry)
 		},
 	}
 	confirmation.addFlags(cmd)

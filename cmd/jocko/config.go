@@ -127,8 +127,16 @@ func changeConfigs(
 		return err
 	}
 	alter := func(ctx context.Context, adm client.Client) (configResult, error) {
+		// A script sees no prompt. It still gets the warning about the backup, because there is a day in which to undo the change.
+		var inBackup string
+		if r.Kind == kmsg.ConfigResourceTypeBroker && !consent.dryRun && !consent.willPrompt(cmd) && slices.ContainsFunc(changes, isBackupRetention) {
+			_, inBackup = client.PredictDefaultDeletions(ctx, adm, r.Name, changes)
+		}
 		if err := send(ctx, adm, consent.dryRun); err != nil {
 			return configResult{}, err
+		}
+		if inBackup != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "Warning: in the online backup, %s\n", inBackup)
 		}
 		if r.Kind == kmsg.ConfigResourceTypeBroker {
 			warnOfUnknownBrokerKeys(cmd.ErrOrStderr(), changes)
@@ -143,6 +151,8 @@ func changeConfigs(
 		return err
 	})
 }
+
+func isBackupRetention(c client.ConfigChange) bool { return c.Key == config.BackupRetentionMs.Name }
 
 // deletingChangePrompt follows the warnings about a change of configs that makes topics keep fewer records.
 const deletingChangePrompt = "Make this change, and permanently delete those records?"

@@ -39,7 +39,8 @@ These commands prompt:
                 they replace a committed offset
   Mirrors       mirror promote --force, mirror delete --delete-topics; mirror create and mirror alter,
                 if --adopt takes over a local topic
-  Backups       backup reset, backup accept-loss; backup restore with --cancel or --ignore-space
+  Backups       backup reset, backup expire, backup accept-loss; backup restore with --replace,
+                --cancel or --ignore-space, or while a group of a restored topic is running
   Schemas       schema delete --permanent
   Metadata      cluster upgrade, cluster recover --execute, quarantine metadata
   Access        acl delete, user delete, token expire, profile delete; profile save, if it replaces a

@@ -27,8 +27,8 @@ func newTopicDelete() *cobra.Command {
 		Use:   "delete TOPIC...",
 		Short: "Delete topics and all of their records",
 		Long: `Delete topics and all of their records. On a terminal, it first shows their sizes and the groups
-that are reading them, and prompts for confirmation. If the online backup is on, it shows up to when
-each topic can be restored.`,
+that are reading them, and prompts for confirmation. If the online backup is on, the cluster
+first uploads each topic's last records, and the command shows how to undo the deletion.`,
 		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
@@ -42,20 +42,26 @@ each topic can be restored.`,
 			if err := confirmation.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
 				return err
 			}
-			remove := client.DeleteTopics
-			if confirmation.dryRun {
-				remove = client.CheckTopicDeletions
-			}
 			var changes topicChanges
-			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
 				undo := client.DescribeUndo(ctx, adm, topics)
-				failed, err := remove(ctx, adm, topics)
+				var failed map[string]error
+				var warnings map[string]string
+				if confirmation.dryRun {
+					failed, err = client.CheckTopicDeletions(ctx, adm, topics)
+				} else {
+					failed, warnings, err = client.DeleteTopics(ctx, adm, topics)
+				}
 				for _, topic := range slices.Sorted(maps.Keys(failed)) {
 					if errors.Is(failed[topic], kerr.UnknownTopicOrPartition) && ifExists {
 						changes.add(topicChange{Topic: topic, Result: "missing"}, nil)
 						continue
 					}
-					changes.add(topicChange{Topic: topic, Result: resultOf(confirmation.dryRun, "deleted"), Undo: undo[topic]}, failed[topic])
+					change := topicChange{Topic: topic, Result: resultOf(confirmation.dryRun, "deleted"), Undo: undo[topic].Expected, Warning: warnings[topic]}
+					if change.Warning != "" {
+						change.Undo = undo[topic].IfUnsaved
+					}
+					changes.add(change, failed[topic])
 				}
 				return err
 			})
@@ -106,7 +112,7 @@ func describeTopicDeletion(ctx context.Context, adm client.Client, w io.Writer, 
 	}
 	err = writeTable(w, []string{"TOPIC", "SIZE", "ACTIVE GROUPS"}, rows)
 	for _, row := range rows {
-		if sentence := undo[row[0]]; sentence != "" {
+		if sentence := undo[row[0]].Expected; sentence != "" {
 			fmt.Fprintln(w, sentence)
 		}
 	}

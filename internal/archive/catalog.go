@@ -8,7 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // A Backup is what one cluster has written to a bucket. It is not safe for concurrent use.
@@ -16,10 +20,12 @@ type Backup struct {
 	ID string
 	// Checkpoints has the checkpoints that can be restored, oldest first. There is at least one.
 	Checkpoints []Name
+	// Finals has the final checkpoints of deleted topics, oldest first.
+	Finals []Name
 
 	store bucket.Store
-	// cache has the checkpoints that Read has downloaded, by number.
-	cache map[int64]*Checkpoint
+	// cache has the checkpoints that have been downloaded, by key.
+	cache map[string]*Checkpoint
 }
 
 // ListBackups returns the backups that have a checkpoint to restore, the most recent one last. It returns the errors of the store.
@@ -27,15 +33,18 @@ func ListBackups(ctx context.Context, store bucket.Store) (backups []*Backup, _ 
 	names, err := listNames(ctx, store, "checkpoints/", "")
 	byID := make(map[string]*Backup)
 	for _, n := range names {
-		if n.Number == MarkerCheckpoint {
-			continue
-		}
 		if byID[n.Backup] == nil {
-			byID[n.Backup] = &Backup{ID: n.Backup, store: store, cache: make(map[int64]*Checkpoint)}
+			byID[n.Backup] = &Backup{ID: n.Backup, store: store, cache: make(map[string]*Checkpoint)}
 			backups = append(backups, byID[n.Backup])
 		}
-		byID[n.Backup].Checkpoints = append(byID[n.Backup].Checkpoints, n)
+		switch b := byID[n.Backup]; {
+		case n.IsFinal():
+			b.Finals = append(b.Finals, n)
+		case n.Number != MarkerCheckpoint:
+			b.Checkpoints = append(b.Checkpoints, n)
+		}
 	}
+	backups = slices.DeleteFunc(backups, func(b *Backup) bool { return len(b.Checkpoints) == 0 })
 	slices.SortFunc(backups, func(a, b *Backup) int { return a.Newest().Time.Compare(b.Newest().Time) })
 	return backups, err
 }
@@ -81,27 +90,66 @@ const (
 	AnyTime   = 0
 )
 
-// Read returns the newest checkpoint that has the given number and is not later than atMs, a time in Unix ms. Times are
-// compared in whole seconds, as the tools print them. Read fails if no checkpoint matches, and like ReadCheckpoint.
+// Read returns the newest ordinary checkpoint that has the given number and is not later than atMs, a time in Unix ms. Read fails if no
+// checkpoint matches, and like ReadCheckpoint.
 func (b *Backup) Read(ctx context.Context, number, atMs int64) (*Checkpoint, error) {
 	for _, n := range slices.Backward(b.Checkpoints) {
 		hasOtherNumber := number != AnyNumber && n.Number != number
-		isTooNew := atMs != AnyTime && n.Time.Unix() > atMs/1000
-		if hasOtherNumber || isTooNew {
-			continue
+		isTooNew := atMs != AnyTime && n.Time.UnixMilli() > atMs
+		if !hasOtherNumber && !isTooNew {
+			return b.download(ctx, n)
 		}
-		if b.cache[n.Number] == nil {
-			c, err := ReadCheckpoint(ctx, b.store, n)
-			if err != nil {
-				return nil, fmt.Errorf("checkpoint %d: %w", n.Number, err)
-			}
-			b.cache[n.Number] = c
-		}
-		return b.cache[n.Number], nil
 	}
 	oldest, newest := b.Checkpoints[0], b.Newest()
 	return nil, fmt.Errorf("backup %s has no such checkpoint: its checkpoints range from %d (%s) to %d (%s)", b.ID,
-		oldest.Number, oldest.Time.Format(time.RFC3339), newest.Number, newest.Time.Format(time.RFC3339))
+		oldest.Number, oldest.FormatTime(), newest.Number, newest.FormatTime())
+}
+
+// Select is Read for an operator's choice of a moment. It also drops the final checkpoints after that moment from b.Finals, so that
+// FindTopic returns nothing later.
+func (b *Backup) Select(ctx context.Context, number, atMs int64) (*Checkpoint, error) {
+	c, err := b.Read(ctx, number, atMs)
+	if err == nil && number != AnyNumber {
+		atMs = c.Name.Time.UnixMilli()
+	}
+	b.Finals = slices.DeleteFunc(b.Finals, func(n Name) bool { return atMs != AnyTime && n.Time.UnixMilli() > atMs })
+	return c, err
+}
+
+func (b *Backup) download(ctx context.Context, n Name) (*Checkpoint, error) {
+	if b.cache[n.Key()] == nil {
+		c, err := ReadCheckpoint(ctx, b.store, n)
+		if err != nil {
+			return nil, fmt.Errorf("checkpoint %d: %w", n.Number, err)
+		}
+		b.cache[n.Key()] = c
+	}
+	return b.cache[n.Key()], nil
+}
+
+// Prefetch downloads the checkpoints of several results of ListSources at once, so that ReadSource does not wait for one after the other.
+// ReadSource reports the errors.
+func (b *Backup) Prefetch(ctx context.Context, sources []Source) {
+	var names []Name
+	for _, s := range sources {
+		if key := s.Checkpoint.Key(); b.cache[key] == nil && (len(names) == 0 || names[len(names)-1].Key() != key) {
+			names = append(names, s.Checkpoint)
+		}
+	}
+	const parallelRequests = 16
+	read := make([]*Checkpoint, len(names))
+	var g errgroup.Group
+	g.SetLimit(parallelRequests)
+	for i, n := range names {
+		g.Go(func() error {
+			read[i], _ = ReadCheckpoint(ctx, b.store, n)
+			return nil
+		})
+	}
+	_ = g.Wait()
+	for i, n := range names {
+		b.cache[n.Key()] = read[i]
+	}
 }
 
 // A TopicVersion is a topic in one checkpoint.
@@ -110,30 +158,73 @@ type TopicVersion struct {
 	Checkpoint *Checkpoint
 }
 
-// FindTopic returns each topic that had the given name or ID in checkpoint c or before, newest first. A name matches several
-// topics if it was deleted and created again. Each result is from the last checkpoint that has the topic. FindTopic fails
-// like ReadCheckpoint.
+// FindTopic returns each topic that had the given name or ID in checkpoint c or before, or in one of b.Finals, newest first. A name
+// matches several topics if it was deleted and created again. Each result is from the last checkpoint that has the topic. FindTopic
+// fails like ReadCheckpoint.
 func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) (versions []TopicVersion, _ error) {
-	for _, t := range c.Topics {
-		if t.Name == nameOrID || t.ID.String() == nameOrID {
-			versions = append(versions, TopicVersion{t, c})
-		}
-	}
-	for _, r := range slices.Backward(c.Removed) {
-		last, isRetained := b.FindLast(r)
-		isMatch := r.Name == nameOrID || r.ID.String() == nameOrID
-		if !isRetained || !isMatch {
+	for _, s := range b.ListSources(c) {
+		if !s.Matches(nameOrID) {
 			continue
 		}
-		earlier, err := b.Read(ctx, last.Number, AnyTime)
+		v, err := b.ReadSource(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		if t := earlier.TopicsByID()[r.ID.UUID]; t != nil {
-			versions = append(versions, TopicVersion{t, earlier})
+		if v.Topic != nil {
+			versions = append(versions, v)
 		}
 	}
 	return versions, nil
+}
+
+// A Source is the last checkpoint that has a topic.
+type Source struct {
+	topic      FinalTopic
+	Checkpoint Name
+}
+
+// TopicID returns the ID of the source's topic.
+func (s Source) TopicID() protocol.UUID { return s.topic.ID }
+
+// Matches reports whether the source's topic has the given name or ID.
+func (s Source) Matches(nameOrID string) bool {
+	return s.topic.ID.String() == nameOrID || s.topic.NameHash == xxh3.HashString(nameOrID)
+}
+
+// ListSources returns the source of each topic that checkpoint c, an earlier checkpoint or one of b.Finals has, newest first.
+func (b *Backup) ListSources(c *Checkpoint) (sources []Source) {
+	for _, n := range slices.Backward(b.Finals) { // They come first, so that they win if the times are equal.
+		sources = append(sources, Source{n.Final, n})
+	}
+	for _, t := range c.Topics {
+		sources = append(sources, Source{NewFinalTopic(t.ID.UUID, t.Name), c.Name})
+	}
+	for _, r := range slices.Backward(c.Removed) {
+		if last, isRetained := b.FindLast(r); isRetained {
+			sources = append(sources, Source{NewFinalTopic(r.ID.UUID, r.Name), last})
+		}
+	}
+
+	// A final checkpoint is usually a topic's last one. But if the deletion has failed, later ordinary checkpoints have the topic too.
+	slices.SortStableFunc(sources, func(x, y Source) int { return y.Checkpoint.Time.Compare(x.Checkpoint.Time) })
+	isListed := make(map[protocol.UUID]bool)
+	return slices.DeleteFunc(sources, func(s Source) bool {
+		isOlder := isListed[s.topic.ID]
+		isListed[s.topic.ID] = true
+		return isOlder
+	})
+}
+
+// ReadSource returns the topic of a source. The result has no Topic if the checkpoint lacks it. ReadSource fails like ReadCheckpoint.
+func (b *Backup) ReadSource(ctx context.Context, s Source) (TopicVersion, error) {
+	c, err := b.download(ctx, s.Checkpoint)
+	if err != nil {
+		return TopicVersion{}, err
+	}
+	if i := slices.IndexFunc(c.Topics, func(t *Topic) bool { return t.ID.UUID == s.topic.ID }); i >= 0 {
+		return TopicVersion{c.Topics[i], c}, nil
+	}
+	return TopicVersion{}, nil
 }
 
 // FindLast returns the last checkpoint that has a removed topic, unless that checkpoint has expired.

@@ -11,7 +11,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -25,55 +24,6 @@ const formatVersion = 3
 // it to confirm that they use the same bucket as the controller, before the first real checkpoint exists.
 const MarkerCheckpoint = 0
 
-// A Name identifies a checkpoint. The key encodes all fields, so a listing yields Names without downloading any checkpoint.
-type Name struct {
-	// Backup is the ID of the backup.
-	Backup string
-	// Number increases with every checkpoint of the backup. A failed write can leave a gap.
-	Number int64
-	// Time is when the checkpoint's round began, in UTC and whole milliseconds.
-	Time time.Time
-	// ClockMs is how long the backup has been running. Checkpoints expire by this clock, which advances by at most one interval for
-	// each checkpoint, so that neither an outage nor a wrong wall clock can expire the existing checkpoints.
-	ClockMs int64
-	// Nonce is random and positive. It distinguishes the checkpoints that a cluster and its clone write with the same number.
-	Nonce int64
-}
-
-const timeLayout = "20060102T150405.000Z"
-
-// Key returns the checkpoint's key in the bucket.
-func (n Name) Key() string {
-	return fmt.Sprintf("checkpoints/%s/%012d-%s-%d-%016x.json.gz", n.Backup, n.Number, n.Time.Format(timeLayout), n.ClockMs, n.Nonce)
-}
-
-var keySeparators = strings.NewReplacer("/", " ", "-", " ")
-
-func parseName(key string) (n Name, ok bool) {
-	var at string
-	_, err := fmt.Sscanf(keySeparators.Replace(key), "checkpoints %s %d %s %d %x", &n.Backup, &n.Number, &at, &n.ClockMs, &n.Nonce)
-	n.Time, _ = time.Parse(timeLayout, at) // An invalid time fails the comparison of the keys below.
-	return n, err == nil && n.Key() == key
-}
-
-// ListCheckpoints returns a backup's checkpoints from a number on, oldest first. It returns the errors of the store.
-func ListCheckpoints(ctx context.Context, store bucket.Store, backup string, from int64) ([]Name, error) {
-	dir := "checkpoints/" + backup + "/"
-	return listNames(ctx, store, dir, fmt.Sprintf("%s%012d", dir, from))
-}
-
-func listNames(ctx context.Context, store bucket.Store, dir, after string) (names []Name, _ error) {
-	for e, err := range store.List(ctx, dir, after) {
-		if err != nil {
-			return nil, err
-		}
-		if n, ok := parseName(e.Key); ok {
-			names = append(names, n)
-		}
-	}
-	return names, nil
-}
-
 // A Checkpoint is a state of a cluster that can be restored. It refers to the objects with the records, and holds everything else
 // itself. It holds no secret. Times are in Unix ms.
 type Checkpoint struct {
@@ -84,6 +34,9 @@ type Checkpoint struct {
 	ClusterID string `json:"cluster_id"`
 	// MetadataIndex is the index of the metadata log at which the checkpoint's topics and settings were read.
 	MetadataIndex int64 `json:"metadata_index"`
+	// CutMs is when the controller began to read the positions, usually a few milliseconds before Name.Time. A partition that is not
+	// late has every record that was acknowledged before CutMs.
+	CutMs int64 `json:"cut_ms"`
 	// Predecessors are the IDs that the cluster's backup had before `jocko backup reset`, newest first. A reset does not copy the
 	// objects of tiered partitions, so a reader searches the predecessors for the objects that this backup lacks.
 	Predecessors []string `json:"predecessors,omitempty"`
@@ -103,7 +56,7 @@ type Checkpoint struct {
 	// Removed has the topics that only earlier checkpoints have, oldest first. With this list, a restore finds a deleted topic
 	// without reading every checkpoint.
 	Removed []RemovedTopic `json:"removed"`
-	// OffsetsMs is the time of the last checkpoint that could read the offsets of all groups, or 0 if none could. The groups of an
+	// OffsetsMs is the CutMs of the last checkpoint that could read the offsets of all groups, or 0 if none could. The groups of an
 	// unavailable coordinator keep the offsets that they had in the previous checkpoint.
 	OffsetsMs int64 `json:"offsets_ms"`
 
@@ -138,17 +91,43 @@ type Topic struct {
 	Configs           map[string]string   `json:"configs,omitempty"`
 	Partitions        []Partition         `json:"partitions"`
 	Groups            map[string][]Offset `json:"groups,omitempty"`
+	// Inexact says why the topic's records and group offsets may be from another moment than the rest of the checkpoint. It is empty
+	// if the topic is exact.
+	Inexact string `json:"inexact,omitempty"`
+	// WasReplaced is set in the final checkpoint of a topic that a restore has deleted, in order to take its name.
+	WasReplaced bool `json:"replaced,omitempty"`
 }
 
 // A Partition is a partition of a Topic.
 type Partition struct {
-	// Chain is the position that the controller had committed when it wrote the checkpoint.
+	// Chain is a position that the controller has committed. Its start may be that of an earlier committed position; see NewPartition.
 	Chain Chain `json:"chain"`
-	// TimeMs is the time before which Chain has every record. It is the checkpoint's own time, unless the upload is late. With
+	// Excess is the number of offsets at the end of Chain that were written after the cut. A restore omits them.
+	Excess int64 `json:"excess,omitempty"`
+	// TimeMs is the time before which Chain has every record. It is the checkpoint's CutMs, unless the upload is late. With
 	// IsPartial, no such time exists, and TimeMs is when the partition joined the backup. The age of the backup counts from TimeMs.
 	TimeMs int64 `json:"time_ms"`
 	// IsPartial means that the partition's first upload has not finished, so Chain may lack records of any age.
 	IsPartial bool `json:"partial,omitempty"`
+}
+
+// NewPartition returns the part of an uploaded position that a cut selects. cut has the partition's start and end at the checkpoint's
+// moment, and before is the position that was committed at that moment. lacksStart means that records of the cut were deleted afterwards,
+// and cannot be restored.
+func NewPartition(before, uploaded Chain, cut Range) (_ Partition, lacksStart bool) {
+	// A deletion only raises the chain's start. The objects stay linked unless the start has passed the end that the chain had then, and
+	// the collector keeps them, because no retained checkpoint has a higher start than the earlier position.
+	if uploaded.Number == before.Number && uploaded.Start <= before.End {
+		cut.First = max(cut.First, before.Start)
+		uploaded.Start = min(uploaded.Start, cut.First)
+	}
+	return Partition{Chain: uploaded, Excess: max(uploaded.End-cut.End, 0)}, !cut.IsEmpty() && uploaded.Start > cut.First
+}
+
+// Range returns the offsets that a restore brings back. If it is empty, the restored partition starts and ends at Range.End.
+func (p Partition) Range() Range {
+	end := p.Chain.End - p.Excess
+	return Range{First: min(p.Chain.Start, end), End: end}
 }
 
 // An Offset is a group's committed offset.
@@ -180,7 +159,7 @@ func (t *Topic) CompleteMs() (ms int64) {
 // Size returns the number of offsets in the topic, and an estimate of its bytes.
 func (t *Topic) Size() (offsets, bytes int64) {
 	for _, p := range t.Partitions {
-		offsets += p.Chain.End - p.Chain.Start
+		offsets += p.Range().End - p.Range().First
 		bytes += p.Chain.Bytes
 	}
 	return offsets, bytes
@@ -232,6 +211,7 @@ func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkp
 	case err != nil:
 		return nil, &CorruptError{Key: name.Key(), Reason: "is corrupt: " + err.Error()}
 	}
+	c.CutMs = cmp.Or(c.CutMs, name.Time.UnixMilli()) // The field is optional.
 	return c, nil
 }
 

@@ -20,14 +20,15 @@ import (
 // storedCheckpoint has every field of the format. Buckets contain this text, so a change to the code must not require editing it,
 // except to add a field.
 const storedCheckpoint = `{
-	"version": 3, "cluster_id": "cluster", "metadata_index": 90, "predecessors": ["00000000000000a1"], "former_predecessors": ["00000000000000a0"],
+	"version": 3, "cluster_id": "cluster", "metadata_index": 90, "cut_ms": 1000,
+	"predecessors": ["00000000000000a1"], "former_predecessors": ["00000000000000a0"],
 	"topics": [{
 		"name": "orders", "id": "AQAAAAAAAAAAAAAAAAAAAA", "replication_factor": 3, "configs": {"retention.ms": "-1"},
 		"partitions": [{
 			"chain": {"number": 40, "start": 1, "end": 250, "last_epoch": 2, "last_object": "177", "bytes": 4096},
-			"time_ms": 1000, "partial": true
+			"excess": 7, "time_ms": 1000, "partial": true
 		}],
-		"groups": {"billing": [{"partition": 0, "offset": 180, "metadata": "bm90ZQ=="}]}
+		"groups": {"billing": [{"partition": 0, "offset": 180, "metadata": "bm90ZQ=="}]}, "inexact": "late", "replaced": true
 	}],
 	"topic_defaults": {"cleanup.policy": "delete"},
 	"excluded": ["logs"], "spared": ["AgAAAAAAAAAAAAAAAAAAAA"],

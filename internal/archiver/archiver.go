@@ -10,7 +10,8 @@
 //
 // These parts run on the active controller's node:
 //
-//   - The checkpointer runs a round in each interval, which commits the leaders' positions and writes a checkpoint.
+//   - The checkpointer runs a round in each interval, which takes a cut, has the leaders upload up to it, and writes a checkpoint.
+//   - The deletion of a topic runs a final round for that topic.
 //   - The collector deletes expired checkpoints, and the objects that no remaining checkpoint needs.
 //   - A plan checks an operator's request to restore, and begins the restore.
 //   - The releaser completes a restore: it stores the group offsets, and shows the topic to clients.
@@ -18,6 +19,7 @@
 // Invariants:
 //
 //   - No produce request, election or startup waits for the bucket.
+//   - A checkpoint has nothing that happened after its time. Its topics are from one moment, except those that it marks as inexact.
 //   - The chain of a tiered partition is never replaced.
 //   - Every committed position is one history of its partition, and all of its objects were written before the commit.
 //   - A restore never changes the objects that it reads, and only appends to a log that never had a record.
@@ -102,6 +104,8 @@ type Archiver struct {
 	// planning keeps the collector from expiring a checkpoint that a restore has just chosen. A request to restore holds this lock
 	// until its restore is in the metadata, and the collector holds it while it deletes checkpoints.
 	planning *semaphore.Weighted
+	// holding is held by the round for which the commits wait.
+	holding *semaphore.Weighted
 	// startedAt is when Run was called, or nil before that.
 	startedAt atomic.Pointer[time.Time]
 	// completedAt is when this node last learned of a complete checkpoint, or nil. Unlike the checkpoint's own time, it does not
@@ -133,7 +137,7 @@ var (
 
 // New returns an Archiver. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Archiver {
-	a := &Archiver{Options: o, planning: semaphore.NewWeighted(1)}
+	a := &Archiver{Options: o, planning: semaphore.NewWeighted(1), holding: semaphore.NewWeighted(1)}
 	a.uploader = &uploader{
 		archiver: a, pacer: newPacer(o.Pacer.HasProducers), logLimiter: throttle.NewLogLimiter(1, time.Minute),
 		queued: timing.NewSignal(), hasBackup: timing.NewSignal(), uploads: make(map[partitionID]*upload),
@@ -149,6 +153,7 @@ func New(o Options) *Archiver {
 
 // Register adds the handlers of other nodes' requests.
 func (a *Archiver) Register(h rpc.Handlers) {
+	h.Handle(protocol.ReadPositions, a.uploader.handleReadPositions)
 	h.Handle(protocol.UploadPartitions, a.uploader.handleUpload)
 	h.Handle(protocol.CommitTiers, a.handleCommit)
 	h.Handle(protocol.InspectTier, a.handleInspectTier)

@@ -199,13 +199,15 @@ func TestExclusionCoversTheUploadsOfAFailedRound(t *testing.T) {
 			s.CreateTopic("slow", 1)
 			s.produce("t", "a")
 			s.checkpoint()
-			s.beginTransaction("slow", "open") // It delays the leader's response to a round by a second.
+			s.produce("slow", "b")
+			unblock := s.blockUploads("slow") // The retries delay the leader's response to a round by a second.
 
 			s.configure("t", "backup.enable", "true")
 			s.expect(s.checkpointWithin(300*time.Millisecond).Name(), "REQUEST_TIMED_OUT")
 			s.configure("t", "backup.enable", "false")
 			s.expect(len(s.listObjects()), "1")
 			uncommitted := s.listObjects()[0]
+			unblock()
 			time.Sleep(5 * interval)
 			s.expect(slices.Contains(s.listObjects(), uncommitted), "false")
 

@@ -19,8 +19,6 @@ const (
 	objectBytes = 64 << 20
 	// blockBytes is the largest size of a block, unless a single batch is larger.
 	blockBytes = 256 << 10
-	// transactionWait is how long a leader waits for the markers of open transactions before it uploads.
-	transactionWait = time.Second
 )
 
 // A chainWriter uploads one partition during one leader epoch. It works in turns, each of which uploads at most one object. This file
@@ -42,7 +40,6 @@ type chainWriter struct {
 	// chain is the position that the next object continues. It runs ahead of the committed position between rounds, unless the
 	// partition is tiered.
 	chain archive.Chain
-	goal  roundGoal
 
 	// purgedBeforeChain is the log's commitlog.CompactionState.PurgedTo at the last time when the chain was empty. Those purges are
 	// harmless, because the chain never received the records that the purged tombstones and markers referred to.
@@ -75,9 +72,13 @@ type turnResult struct {
 	// restorable is the newest position from which the partition can be restored, and so the one that rounds may commit. It trails
 	// chainWriter.chain until isRestorable holds.
 	restorable archive.Chain
-	// completedRound is the ID of the last round that needs nothing more from the partition, usually because restorable has reached
-	// the goal.
-	completedRound int64
+	// completed is the last goal that needs nothing more from the partition, and reached is what restorable was then. Rounds receive
+	// that position, because a later one may no longer have the records at the goal's start.
+	completed goal
+	reached   archive.Chain
+	// compactedTo is the highest commitlog.CompactionState.CompactedTo with which a compacted range was uploaded. The chain may lack
+	// each value that a record below that offset has replaced.
+	compactedTo record.Offset
 	// coveredBytes estimates how much of commitlog.Log.AppendedBytes has been uploaded. The rest is the backlog.
 	coveredBytes int64
 	// uploadedStable is the log's last stable offset from before the last upload of a tiered partition that reached the high watermark.
@@ -91,16 +92,11 @@ func (r *turnResult) hasFullObject(log *commitlog.Log) bool {
 	return log != nil && log.AppendedBytes()-r.coveredBytes >= objectBytes
 }
 
-// A roundGoal says how far a partition has to be uploaded for a round. Before the first round, the zero value is a goal that every
-// chain has reached.
-type roundGoal struct {
-	round int64
-	// end is the offset that the chain must reach.
-	end record.Offset
-	// isProvisional means that the writer still waits for the transactions that are open below end. When they have ended, or at
-	// waitUntil, end moves to the high watermark and becomes final.
-	isProvisional bool
-	waitUntil     time.Time
+// completeIfReached completes a round's goal, once the restorable position has reached the goal's end.
+func (r *turnResult) completeIfReached(g goal) {
+	if !r.completed.covers(g) && r.restorable.End >= g.end {
+		r.completed, r.reached = g, r.restorable
+	}
 }
 
 // isCurrent reports whether the image still has the backup and the leader epoch for which the writer was created.
@@ -109,9 +105,6 @@ func (w *chainWriter) isCurrent(img *metadata.Image) bool {
 }
 
 var (
-	// errTransactionsOpen ends a turn whose goal is still provisional. It is not a failure, and no operator sees it.
-	errTransactionsOpen = errors.New("the upload waits for open transactions to end")
-
 	// These errors have a Kafka error code, because they are no faults of the bucket. See Archiver.listUploadProblems.
 	errNotLeader      = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the broker does not lead the partition now; the next leader continues the upload")
 	errBackupReset    = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the backup was reset; uploads continue in the new backup")
@@ -121,9 +114,8 @@ var (
 	errExcluded   = errors.New("the topic is excluded from the backup; uploads resume when a checkpoint includes the topic again")
 )
 
-// advance runs one turn. requested is the last request that a round has made for the partition. After any error, the next turn can
-// simply try again.
-func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error {
+// advance runs one turn. wanted is what the rounds have requested so far. After any error, the next turn can simply try again.
+func (w *chainWriter) advance(ctx context.Context, wanted goal) error {
 	img := w.uploader.archiver.Store.Image()
 	log := w.replica.Log()
 	switch {
@@ -136,7 +128,7 @@ func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error
 	}
 	committed := findProgress(img, w.id)
 	if committed.State.IsTiered() {
-		return w.advanceTier(ctx, log, requested.round)
+		return w.advanceTier(ctx, log, wanted)
 	}
 
 	// The writer is behind the controller if tiering was disabled since its last turn.
@@ -152,20 +144,20 @@ func (w *chainWriter) advance(ctx context.Context, requested roundRequest) error
 	}
 
 	// An excluded partition waits until a round requests it again. Otherwise the next checkpoint would discard its new chain.
-	if committed.IsExcludedAt(requested.metadataIndex) {
+	if committed.IsExcludedAt(wanted.metadataIndex) {
 		if !wantsTier {
 			return errExcluded
 		}
 		return w.commitTier(ctx, archive.EnableTierAt(int64(log.Start())))
 	}
-	return w.advanceBackup(ctx, img, log, requested.round, wantsTier)
+	return w.advanceBackup(ctx, img, log, wanted, wantsTier)
 }
 
 // advanceBackup runs one turn of a partition that is neither tiered nor excluded. It uploads one object or, if wantsTier is set and the
 // chain is ready for that, makes the partition tiered.
-func (w *chainWriter) advanceBackup(ctx context.Context, img *metadata.Image, log *commitlog.Log, round int64, wantsTier bool) error {
+func (w *chainWriter) advanceBackup(ctx context.Context, img *metadata.Image, log *commitlog.Log, wanted goal, wantsTier bool) error {
 	appendedBytes := log.AppendedBytes()
-	highWatermark, err := w.beginTurn(log, round)
+	highWatermark, err := w.readHighWatermark()
 	if err != nil {
 		return err
 	}
@@ -186,8 +178,8 @@ func (w *chainWriter) advanceBackup(ctx context.Context, img *metadata.Image, lo
 	if w.isRestorable(highWatermark) {
 		w.result.restorable = w.chain
 	}
-	if !w.isCatchingUp() && w.chain.End >= int64(w.goal.end) {
-		w.result.completedRound = round
+	if !w.isCatchingUp() {
+		w.result.completeIfReached(wanted)
 	}
 	return nil
 }
@@ -214,46 +206,20 @@ func (w *chainWriter) correctBacklog(appendedBytes int64, highWatermark record.O
 	}
 }
 
-// beginTurn sets the goal for a round, and returns the high watermark, up to which the turn may upload. It returns
-// errTransactionsOpen while the goal is provisional.
-func (w *chainWriter) beginTurn(log *commitlog.Log, round int64) (record.Offset, error) {
-	// A tiered topic uploads while it is being restored, so that it can evict. Checkpoints omit such a topic, so it needs no goal.
+// readHighWatermark returns the offset up to which a turn may upload.
+func (w *chainWriter) readHighWatermark() (record.Offset, error) {
+	// A tiered topic uploads while it is being restored, so that it can evict. ListOffset would fail, because the topic is hidden.
 	if w.uploader.archiver.Store.Image().IsRestoring(w.id.TopicId) {
-		w.result.completedRound = round
 		return w.replica.HighWatermarkIn(w.epoch)
 	}
 
-	// ListOffset fails while a new leader's high watermark may be below the previous leader's (KIP-207). The goal would otherwise
-	// leave out records that consumers have already read.
+	// ListOffset fails while a new leader's high watermark may be below the previous leader's (KIP-207).
 	const readCommitted = false
 	latest, err := w.replica.ListOffset(protocol.LatestTimestamp, w.epoch, readCommitted)
 	if err != nil {
-		return 0, fmt.Errorf("the upload waits for the partition's high watermark: %w", err)
-	}
-	w.updateGoal(log, round, latest.Offset)
-	if w.goal.isProvisional {
-		return 0, errTransactionsOpen
+		return 0, fmt.Errorf("the backup waits for the partition's high watermark: %w", err)
 	}
 	return latest.Offset, nil
-}
-
-// updateGoal sets a provisional goal for a new round, and makes the goal final once the transactions below it have ended.
-//
-// The round has already read the group offsets. A transaction's offsets can become visible before its marker reaches this partition,
-// and a restore aborts a transaction without a marker. The group would then skip the input of records that no longer count.
-func (w *chainWriter) updateGoal(log *commitlog.Log, round int64, highWatermark record.Offset) {
-	if w.goal.round != round {
-		w.goal = roundGoal{round: round, end: highWatermark, isProvisional: true, waitUntil: time.Now().Add(transactionWait)}
-	}
-	if !w.goal.isProvisional {
-		return
-	}
-	firstOpen, isOpen := log.FirstUnstable()
-	isOpenBelowGoal := isOpen && firstOpen < w.goal.end
-	if isOpenBelowGoal && time.Now().Before(w.goal.waitUntil) {
-		return
-	}
-	w.goal = roundGoal{round: round, end: log.HighWatermark()} // The new high watermark includes the markers.
 }
 
 // extend uploads one object with records below the offset until, and adds it to the chain of a partition that is not tiered.
@@ -266,7 +232,8 @@ func (w *chainWriter) extend(ctx context.Context, log *commitlog.Log, until reco
 		return errLogChanged
 	}
 
-	if o.First < int64(commitlog.Compaction(log).CompactedTo) {
+	if compactedTo := commitlog.Compaction(log).CompactedTo; o.First < int64(compactedTo) {
+		w.result.compactedTo = max(w.result.compactedTo, compactedTo)
 		w.consistentFrom = log.HighWatermark()
 	}
 	w.chain = w.chain.Extend(o.link())

@@ -61,6 +61,10 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 		return a.cancel(ctx, req.Topics, isDryRun)
 	case protocol.BackupAcceptLoss:
 		return a.acceptLoss(ctx, req.Topics, isDryRun)
+	case protocol.BackupExpire:
+		return a.expire(ctx, isDryRun)
+	case protocol.BackupList:
+		return a.list(ctx)
 	case protocol.BackupCheckpoint, protocol.BackupReset:
 		if isDryRun {
 			return &result{BackupId: ownBackupID(a.Store.Image())}, nil
@@ -115,7 +119,7 @@ func (a *Archiver) checkpointNow(ctx context.Context) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.WrittenNumber, TimeMs: r.backup.TimeMs, Blockers: r.problems.Lines()}, nil
+	return &result{BackupId: r.backup.Id, Checkpoint: r.backup.WrittenNumber, TimeMs: r.backup.TimeMs, Blockers: r.listProblems()}, nil
 }
 
 // cancel deletes the named topics that are loading or, without names, all of them. No client has seen their records,

@@ -26,10 +26,11 @@ type checkpointer struct {
 	// failure has the error of the last round, whether the schedule or an operator began that round.
 	failure failure
 
-	// lock is held during a round, and guards lastWritten.
-	lock *semaphore.Weighted
-	// lastWritten is the last checkpoint that this node wrote, or nil. It saves the next round a download.
-	lastWritten *archive.Checkpoint
+	// lock is held during an ordinary round, and current is that round, or nil.
+	lock    *semaphore.Weighted
+	current atomic.Pointer[round]
+	// lastWritten is the last ordinary checkpoint that this node wrote, or nil. It saves the next round a download.
+	lastWritten atomic.Pointer[archive.Checkpoint]
 }
 
 // noCheckpoint is the BackupRecord.WrittenNumber of a backup that has written nothing to the bucket.
@@ -117,7 +118,9 @@ func (c *checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 	}
 	defer c.lock.Release(1)
 
-	r := &round{archiver: a, id: a.newNonce(), began: time.Now(), outcomes: make(map[partitionID]outcome)}
+	r := a.newRound()
+	c.current.Store(r)
+	defer c.current.Store(nil)
 	err := c.runRound(ctx, r)
 	isInterrupted := ctx.Err() != nil || errors.Is(err, protocol.ErrNotController)
 	switch {
@@ -162,11 +165,7 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	if err := a.prepareBackupRecord(ctx); err != nil {
 		return err
 	}
-	r.backup = *a.Store.Image().Backup()
-	if r.backup.Generation != a.Store.Image().Generation().ID {
-		return errOtherGeneration
-	}
-	if r.store, err = a.OwnBucket(); err != nil {
+	if err := r.open(); err != nil {
 		return err
 	}
 	if !isBucketMarked(&r.backup) {
@@ -182,11 +181,11 @@ func (c *checkpointer) runRound(ctx context.Context, r *round) (err error) {
 	}
 
 	if err := r.run(ctx); err != nil {
-		// The bucket may be full. A collection that a lower backup.retention.ms has requested must therefore run without a new checkpoint.
+		// The bucket may be full. A collection that `jocko backup expire` has requested must therefore run without a new checkpoint.
 		a.collector.beginIfRequested(r.previous.Name)
 		return err
 	}
-	c.lastWritten = r.checkpoint
+	c.lastWritten.Store(r.checkpoint)
 	a.collector.beginIfDue(r.previous.Name, r.checkpoint.Name)
 	return nil
 }
@@ -218,28 +217,35 @@ func (a *Archiver) hasOwnConfigs(b *protocol.BackupRecord) bool {
 // prepareBackupRecord begins a backup if the cluster has none. It also keeps the controller's interval and retention in the record,
 // because the other nodes need those values, and may have other static configs.
 func (a *Archiver) prepareBackupRecord(ctx context.Context) error {
-	return a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+	before := a.Store.Image().Backup()
+	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
 		if img.Backup() == nil {
 			return a.decideNewBackup(img)
 		}
 		if a.hasOwnConfigs(img.Backup()) {
 			return nil, nil
 		}
-		next := *img.Backup()
+		next := withRetention(*img.Backup(), a.retention(), a.Now())
 		next.IntervalMs = a.interval().Milliseconds()
-		next.RetentionMs = a.retention().Milliseconds()
-		a.collector.request() // A lower retention takes effect at once.
 		return []metadata.Record{&next}, nil
 	})
+	if err == nil {
+		a.logLowerRetention(before, a.Store.Image().Backup())
+	}
+	return err
 }
 
 // decideNewBackup returns the record that begins a backup with a new ID. It replaces the cluster's current backup, if there is one.
 func (a *Archiver) decideNewBackup(img *metadata.Image) ([]metadata.Record, error) {
-	return []metadata.Record{&protocol.BackupRecord{
+	next := &protocol.BackupRecord{
 		Id: fmt.Sprintf("%016x", a.newNonce()), Generation: img.Generation().ID, Predecessors: listPredecessors(img),
 		ClaimedNumber: archive.MarkerCheckpoint, ClaimedNonce: a.newNonce(), WrittenNumber: noCheckpoint, OldestMs: a.Now().UnixMilli(),
 		IntervalMs: a.interval().Milliseconds(), RetentionMs: a.retention().Milliseconds(),
-	}}, nil
+	}
+	if current := img.Backup(); current != nil {
+		next.EarlierIds = append([]string{current.Id}, current.EarlierIds...)
+	}
+	return []metadata.Record{next}, nil
 }
 
 // listPredecessors returns the predecessors of a backup that replaces the current one. Without a tiered partition there are none,
@@ -286,12 +292,16 @@ func (c *checkpointer) findIntact(ctx context.Context, r *round, from int64) (*a
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot list the checkpoints, and will retry: %w", err)
 	}
-	if err := checkOnlyWriter(&r.backup, listed); err != nil {
+	claim := c.archiver.Store.Image().Backup() // During a final round, an ordinary round may claim a checkpoint.
+	if claim.Id != r.backup.Id {
+		return nil, nil, protocol.ErrNotController // The round is outdated; see isLastClaim.
+	}
+	if err := checkOnlyWriter(claim, listed); err != nil {
 		return nil, nil, err
 	}
 	for _, name := range slices.Backward(listed) {
-		if c.lastWritten != nil && c.lastWritten.Name.Key() == name.Key() {
-			return c.lastWritten, listed, nil
+		if last := c.lastWritten.Load(); last != nil && last.Name.Key() == name.Key() {
+			return last, listed, nil
 		}
 		checkpoint, err := archive.ReadCheckpoint(ctx, r.store, name)
 		if !isCorrupt(err) {

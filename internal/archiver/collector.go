@@ -44,7 +44,7 @@ func (c *collector) request() { c.isRequested.Store(true) }
 // by default, because a collection lists every object. They count on the backup's clock, so a new controller keeps the rhythm.
 func (c *collector) beginIfDue(previous, newest archive.Name) {
 	const collectionsPerRetention = 7
-	periodMs := min(c.archiver.retention()/collectionsPerRetention, 24*time.Hour).Milliseconds()
+	periodMs := min(c.archiver.keptRetention()/collectionsPerRetention, 24*time.Hour).Milliseconds()
 	hasPeriodEnded := previous.ClockMs/periodMs != newest.ClockMs/periodMs
 	if hasPeriodEnded {
 		c.request()
@@ -116,13 +116,14 @@ func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 
 // expireCheckpoints deletes the checkpoints that are older than backup.retention.ms by archive.Name.ClockMs, and returns the
 // oldest one that remains. It always keeps the newest checkpoint. If this cluster is restoring a checkpoint, it keeps that
-// one and all later ones.
+// one and all later ones. A final checkpoint expires with the ordinary checkpoint whose number it has.
 func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, newest archive.Name) (archive.Name, error) {
 	a := c.archiver
-	listed, err := archive.ListCheckpoints(ctx, store, newest.Backup, archive.MarkerCheckpoint)
+	withFinals, err := archive.ListWithFinals(ctx, store, newest.Backup, archive.MarkerCheckpoint)
 	if err != nil {
 		return archive.Name{}, err
 	}
+	listed := slices.DeleteFunc(slices.Clone(withFinals), archive.Name.IsFinal)
 	// With this lock and a current image, every restore that has chosen a checkpoint is in the metadata.
 	if err := a.planning.Acquire(ctx, 1); err != nil {
 		return archive.Name{}, err
@@ -138,7 +139,7 @@ func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, n
 			firstInUse = min(firstInUse, r.Checkpoint)
 		}
 	}
-	retentionMs := a.retention().Milliseconds()
+	retentionMs := a.keptRetention().Milliseconds()
 	firstKept := slices.IndexFunc(listed, func(n archive.Name) bool {
 		return n.Number >= firstInUse || newest.ClockMs-n.ClockMs <= retentionMs
 	})
@@ -153,7 +154,11 @@ func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, n
 		return archive.Name{}, fmt.Errorf("two clusters, one cloned from the other, have each written a checkpoint %d; nothing is deleted until both have expired",
 			oldest.Number)
 	}
-	return oldest, forEach(ctx, listed[:firstKept], func(ctx context.Context, n archive.Name) error { return store.Delete(ctx, n.Key()) })
+	expired := slices.DeleteFunc(withFinals, func(n archive.Name) bool { return n.Number >= oldest.Number })
+	if len(expired) > 0 {
+		a.Logger.Info("deleting expired checkpoints of the backup", "count", len(expired), "oldest_kept", oldest.FormatTime())
+	}
+	return oldest, forEach(ctx, expired, func(ctx context.Context, n archive.Name) error { return store.Delete(ctx, n.Key()) })
 }
 
 // A sweep is one pass over all objects of a backup. The listing has the objects of a chain together, so a sweep holds only one chain

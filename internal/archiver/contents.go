@@ -2,7 +2,6 @@ package archiver
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,10 +12,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
-	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // This file fills in the checkpoint of a round.
@@ -31,41 +28,28 @@ func (g groupOffsets) add(topic metadata.TopicID, group string, offsets ...archi
 	g[topic][group] = append(g[topic][group], offsets...)
 }
 
-// readOffsets returns the committed offsets of all groups. It waits up to failoverTime for unavailable coordinators, and
-// then takes the offsets of their groups from the previous checkpoint.
-func (r *round) readOffsets(ctx context.Context) groupOffsets {
-	a := r.archiver
-	var img *metadata.Image
-	// shards has the groups of each partition of __consumer_offsets that has responded, and missing counts the other partitions.
-	var shards map[int32][]group.Summary
-	var missing int
-	for began := time.Now(); ; timing.Sleep(ctx, roundPollPeriod) {
-		img = a.Store.Image()
-		const withDetails = true // The details are the metadata and the topic ID of each offset.
-		shards, missing = lag.RequestGroups(ctx, img, a.Nodes, withDetails)
-		if missing == 0 || time.Since(began) > failoverTime || ctx.Err() != nil {
-			break
-		}
-	}
-
+// listOffsets returns the committed offsets of all groups at the cut. The groups of an unavailable coordinator keep the offsets that they
+// have in the previous checkpoint.
+func (r *round) listOffsets() groupOffsets {
+	c := r.cut
 	offsets := make(groupOffsets)
-	for _, g := range slices.Concat(slices.Collect(maps.Values(shards))...) {
+	for _, g := range slices.Concat(slices.Collect(maps.Values(c.groups))...) {
 		for _, o := range g.Offsets {
-			if t := img.Topic(o.Topic); t != nil && o.CommittedOffset >= 0 {
+			if t := c.img.Topic(o.Topic); t != nil && o.CommittedOffset >= 0 {
 				offsets.add(cmp.Or(o.TopicId, t.ID), g.GroupId, archive.Offset{Partition: o.Partition, Offset: o.CommittedOffset, Metadata: []byte(o.Metadata)})
 			}
 		}
 	}
-	r.checkpoint.OffsetsMs = r.checkpoint.Name.Time.UnixMilli()
-	if missing == 0 {
+	r.checkpoint.OffsetsMs = r.checkpoint.CutMs
+	offsetsTopic := c.before.Topic(group.Topic)
+	if offsetsTopic == nil || len(c.groups) == len(offsetsTopic.Partitions) {
 		return offsets
 	}
 
 	r.checkpoint.OffsetsMs = r.previous.OffsetsMs
-	r.problems.Add("group offsets", "a group coordinator is unavailable, so its groups keep the offsets of the previous checkpoint: see `jocko cluster health`")
 	for _, t := range r.previous.Topics {
 		for id, earlier := range t.Groups {
-			if _, isRead := shards[coordinator.PartitionFor(id, len(shards)+missing)]; !isRead {
+			if _, isRead := c.groups[coordinator.PartitionFor(id, len(offsetsTopic.Partitions))]; !isRead {
 				offsets.add(t.ID.UUID, id, earlier...)
 			}
 		}
@@ -73,22 +57,19 @@ func (r *round) readOffsets(ctx context.Context) groupOffsets {
 	return offsets
 }
 
-// addTopics adds the image's topics to the checkpoint, with their committed positions.
-func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
-	c := r.checkpoint
-	c.ClusterID = img.ClusterID()
-	c.MetadataIndex = int64(img.Index())
-	r.addPredecessors()
+// These are the reasons for which a topic is inexact although the cut is exact. See archive.Topic.Inexact.
+const (
+	flawLate       = "its upload was behind, so it lacks the last records before the checkpoint"
+	flawLacksStart = "records were deleted between the checkpoint's time and their upload, so a group may miss them"
+	flawMirrored   = "it belongs to a mirror, whose partitions and group offsets follow the source independently of each other"
+)
+
+// addTopics adds the topics of the cut to the checkpoint.
+func (r *round) addTopics() {
+	img := r.cut.img
+	offsets := r.listOffsets()
 	previous := r.previous.TopicsByID()
-	for t := range img.Topics() {
-		if !r.archiver.isIncluded(img, t) {
-			// This check uses the newest image, because the topic may have become tiered between img and excludeOmitted. If it becomes
-			// tiered later still, its chain gets a number above the checkpoint's MetadataIndex, which also protects the objects.
-			if r.archiver.Store.Image().HasTier(t.ID) {
-				c.Spared = append(c.Spared, archive.TopicID{UUID: t.ID})
-			}
-			continue
-		}
+	for _, t := range r.listTopics(img) {
 		saved := &archive.Topic{
 			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
 			Configs: withoutSecrets(config.Topics, img.Config(topicResource(t.Name))), Groups: offsets[t.ID],
@@ -101,10 +82,93 @@ func (r *round) addTopics(img *metadata.Image, offsets groupOffsets) {
 			}
 			saved.Configs[config.RemoteStorageEnable.Name] = "true"
 		}
-		for _, id := range listPartitions(t) {
-			saved.Partitions = append(saved.Partitions, r.describePartition(img, id, previous[t.ID]))
+		r.addPartitions(saved, t, previous[t.ID])
+		r.checkpoint.Topics = append(r.checkpoint.Topics, saved)
+	}
+}
+
+// addPartitions adds a topic's partitions to saved, and decides whether the topic is exact. earlier is the topic in the previous
+// checkpoint, or nil.
+func (r *round) addPartitions(saved *archive.Topic, t *metadata.Topic, earlier *archive.Topic) {
+	flaw := r.cut.findFlaw(t.Name)
+	isLate := false
+	for _, id := range listPartitions(t) {
+		p, lacksStart, problem := r.choosePosition(id)
+		p.TimeMs = r.checkpoint.CutMs
+		if problem != "" {
+			isLate = true
+			r.lateProblems.Add(partitionName(t.Name, id.Partition), problem)
+			p.TimeMs, p.IsPartial = r.findEarlierTime(id, earlier)
 		}
-		c.Topics = append(c.Topics, saved)
+		if lacksStart {
+			flaw = cmp.Or(flaw, flawLacksStart)
+		}
+		saved.Partitions = append(saved.Partitions, p)
+	}
+
+	switch {
+	case isLate:
+		saved.Inexact = flawLate
+	case flaw != "":
+		saved.Inexact = flaw
+		r.flaws.Add(t.Name, "the checkpoint is inexact: "+flaw)
+	case r.cut.img.MirroredTopic(t.ID) != nil: // This is no fault, so the status does not report it.
+		saved.Inexact = flawMirrored
+	}
+}
+
+// choosePosition returns what the checkpoint has of a partition, which is never more than the partition had at the checkpoint's time. If
+// that does not reach the cut, problem says why. lacksStart is that of archive.NewPartition.
+func (r *round) choosePosition(id partitionID) (p archive.Partition, lacksStart bool, problem string) {
+	before := findProgress(r.cut.before, id).Chain
+	at, isRead := r.cut.readings[id]
+	result := r.outcomes[id]
+	uploaded := result.position
+	if before.Supersedes(uploaded) {
+		uploaded = before
+	}
+	p, lacksStart = archive.NewPartition(before, uploaded, archive.Range{First: at.Start, End: at.End})
+
+	switch {
+	case !isRead:
+		return archive.Partition{Chain: before}, false, cmp.Or(r.cut.problems[id], "the partition was created during the checkpoint")
+	case result.hasDiverged:
+		return archive.Partition{Chain: before}, false, "an unclean election has replaced records during the checkpoint"
+	case p.Excess > 0 && result.compactedTo > at.Stable: // The chain may lack a value whose successor a restore would omit or abort.
+		return archive.Partition{Chain: before}, false, "records were compacted during the checkpoint, before their upload"
+	case !result.isComplete && findPartition(r.archiver.Store.Image(), id) == nil:
+		problem = "the topic was deleted during the checkpoint"
+	case !result.isComplete:
+		problem = cmp.Or(result.problem, "the upload is still in progress, and a later checkpoint will have the rest")
+	}
+	return p, lacksStart, problem
+}
+
+// findEarlierTime returns the archive.Partition.TimeMs and IsPartial of a partition that is late. earlier is the partition's topic in the
+// previous checkpoint, or nil.
+func (r *round) findEarlierTime(id partitionID, earlier *archive.Topic) (timeMs int64, isPartial bool) {
+	switch {
+	case earlier == nil: // The topic is new to the backup.
+		return r.checkpoint.CutMs, true
+	case int(id.Partition) < len(earlier.Partitions): // The partition is as complete as in the previous checkpoint.
+		return earlier.Partitions[id.Partition].TimeMs, earlier.Partitions[id.Partition].IsPartial
+	}
+	return r.previous.CutMs, false // The partition was added since the previous checkpoint, so it has no older records.
+}
+
+// addOmitted names the topics that the checkpoint lacks: those that are excluded, and those that only earlier checkpoints have.
+func (r *round) addOmitted() {
+	c := r.checkpoint
+	for t := range r.cut.img.Topics() {
+		if metadata.IsInternal(t.Name) || r.archiver.isIncluded(r.cut.img, t) {
+			continue
+		}
+		c.Excluded = append(c.Excluded, t.Name)
+		// This check uses the newest image, because the topic may have become tiered between the cut and excludeOmitted. If it becomes
+		// tiered later still, its chain gets a number above the checkpoint's MetadataIndex, which also protects the objects.
+		if r.archiver.Store.Image().HasTier(t.ID) {
+			c.Spared = append(c.Spared, archive.TopicID{UUID: t.ID})
+		}
 	}
 	c.Removed = r.listRemoved()
 }
@@ -140,31 +204,6 @@ func (r *round) listRemoved() []archive.RemovedTopic {
 		hasExpired := isOldestKnown && t.Checkpoint < oldest.Number
 		return current[t.ID.UUID] != nil || hasExpired
 	})
-}
-
-// describePartition returns a partition as the checkpoint has it, and adds a problem if its upload is incomplete. earlier is
-// the partition's topic in the previous checkpoint, or nil.
-func (r *round) describePartition(img *metadata.Image, id partitionID, earlier *archive.Topic) archive.Partition {
-	p := archive.Partition{Chain: findProgress(img, id).Chain, TimeMs: r.checkpoint.Name.Time.UnixMilli()}
-	result, wasRequested := r.outcomes[id]
-	if result.isComplete {
-		return p
-	}
-	if wasRequested {
-		problem := cmp.Or(result.problem, "the upload is still in progress, and a later checkpoint will have the rest")
-		r.problems.Add(partitionName(img.TopicByID(id.TopicId).Name, id.Partition), problem)
-	}
-
-	switch {
-	case earlier == nil: // The topic is new to the backup.
-		p.IsPartial = true
-	case int(id.Partition) < len(earlier.Partitions): // The partition is as complete as in the previous checkpoint.
-		p.TimeMs = earlier.Partitions[id.Partition].TimeMs
-		p.IsPartial = earlier.Partitions[id.Partition].IsPartial
-	default: // The partition was added since the previous checkpoint, so it has no older records.
-		p.TimeMs = r.previous.Name.Time.UnixMilli()
-	}
-	return p
 }
 
 // addSettings adds the ACLs, the quotas, the dynamic configs and the names of the users to the checkpoint.
@@ -207,12 +246,13 @@ func (r *round) summarize() protocol.BackupRecord {
 	s := protocol.BackupRecord{
 		Id: r.backup.Id, Generation: r.backup.Generation, ClaimedNumber: c.Name.Number, ClaimedNonce: c.Name.Nonce,
 		WrittenNumber: c.Name.Number, TimeMs: c.Name.Time.UnixMilli(), OldestMs: cmp.Or(c.OffsetsMs, r.backup.OldestMs), TopicCount: int32(len(c.Topics)),
-		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs, Predecessors: c.Predecessors,
+		IntervalMs: r.backup.IntervalMs, RetentionMs: r.backup.RetentionMs, Predecessors: c.Predecessors, EarlierIds: r.backup.EarlierIds,
+		GraceRetentionMs: r.backup.GraceRetentionMs, GraceUntilMs: r.backup.GraceUntilMs,
 	}
 	for _, t := range c.Topics {
 		_, bytes := t.Size()
 		s.Bytes += bytes
-		if ms := t.CompleteMs(); ms != s.TimeMs {
+		if ms := t.CompleteMs(); ms != c.CutMs {
 			s.LateTopics = append(s.LateTopics, protocol.BackupRecordLateTopic{TopicId: t.ID.UUID, CompleteMs: ms})
 		}
 		for _, p := range t.Partitions {
@@ -225,7 +265,7 @@ func (r *round) summarize() protocol.BackupRecord {
 	period := max(c.Name.Time.Sub(r.previous.Name.Time), r.archiver.interval())
 	s.RequestsPerMonth = (r.objectCount + ownRequests) * int64(month/period)
 
-	lines := r.problems.Lines()
+	lines := r.listProblems()
 	if isPersistent, err := r.archiver.collector.failure.get(); isPersistent {
 		lines = append(lines, "cannot delete expired objects, so the bucket keeps growing: "+err.Error())
 		s.NeedsOperator = needsOperator(err)

@@ -196,6 +196,15 @@ func (s *site) duringOutage(f func()) {
 	check(os.Rename(s.dir+".away", s.dir))
 }
 
+// blockUploads makes the uploads of a topic without objects fail, until the result is called.
+func (s *site) blockUploads(topic string) (unblock func()) {
+	id := protocol.UUID(must(s.adm.ListTopics(s.t.Context(), topic))[topic].ID)
+	dir := filepath.Join(s.dir, "records", s.status().BackupId, id.String())
+	check(os.MkdirAll(filepath.Dir(dir), 0o700))
+	check(os.WriteFile(dir, nil, 0o600))
+	return func() { check(os.Remove(dir)) }
+}
+
 func (s *site) describeHealth() string {
 	return fmt.Sprintf("%+v", must(client.CheckHealth(s.t.Context(), client.Wrap(s.wire))))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -34,6 +35,8 @@ type loader struct {
 	download *download
 	replica  *replica.Partition
 	log      *commitlog.Log
+	// wanted has the offsets to restore. The chain may have later ones, which were written after the checkpoint's time.
+	wanted archive.Range
 	// end is the log end offset. Nothing else appends to the log during a restore.
 	end record.Offset
 	// hasAppended means that this attempt has made progress, which resets the download's backoff.
@@ -62,17 +65,18 @@ func (l *loader) load(ctx context.Context) (err error) {
 	}
 	l.pending.Committed = true // There is no earlier append to wait for.
 
-	chain := archive.ChainOf(protocol.ArchiveRecordChain(d.record.Chains[d.id.Partition]))
+	source := findSource(d.record, d.id.Partition)
+	l.wanted = source.Range()
 	for {
-		err := l.appendChain(ctx, chain)
+		err := l.appendChain(ctx, source.Chain)
 		if err == nil {
-			return l.finish(ctx, chain)
+			return l.finish(ctx)
 		}
 		corrupt, ok := errors.AsType[*archive.CorruptError](err)
 		if !ok || !d.record.AcceptsLoss {
 			return err
 		}
-		if err := l.skipTo(ctx, record.Offset(corrupt.End)); err != nil {
+		if err := l.skipTo(ctx, record.Offset(min(corrupt.End, l.wanted.End))); err != nil {
 			return err
 		}
 	}
@@ -80,20 +84,30 @@ func (l *loader) load(ctx context.Context) (err error) {
 
 var readers = pool.NewPool(nil, func(r *archive.Reader) { *r = archive.Reader{} })
 
-// appendChain downloads and appends the chain's objects from the log end offset on.
+// errAtEnd stops the download at the first batch that is not wanted.
+var errAtEnd = errors.New("the restore has reached the end of the checkpoint")
+
+// appendChain downloads and appends the wanted part of the chain, from the log end offset on.
 func (l *loader) appendChain(ctx context.Context, chain archive.Chain) error {
 	d := l.download
+	chain.Start = max(chain.Start, int64(l.end))
+	if chain.Start >= l.wanted.End {
+		return nil
+	}
 	store, err := d.restorer.getStore(d.record.Url)
 	if err != nil {
 		return err
 	}
-	chain.Start = max(chain.Start, int64(l.end))
 	id := archive.ChainID{Backup: d.record.BackupId, Topic: d.record.SourceTopicId, Partition: d.id.Partition, Number: chain.Number}
 	objects, err := archive.ListObjects(ctx, store, id, chain, d.record.Predecessors)
 	if err == nil {
+		objects = slices.DeleteFunc(objects, func(o archive.Object) bool { return o.First >= l.wanted.End })
 		reader := readers.Get()
 		defer readers.Put(reader)
 		err = reader.Read(ctx, store, objects, func(batches []byte) error { return l.appendBlock(ctx, batches, record.Offset(chain.Start)) })
+	}
+	if errors.Is(err, errAtEnd) {
+		return nil
 	}
 	if !isCorrupt(err) {
 		return err
@@ -104,8 +118,8 @@ func (l *loader) appendChain(ctx context.Context, chain archive.Chain) error {
 	return cmp.Or(findErr, err)
 }
 
-// appendBlock appends those of a block's batches that have offsets from start on. It rewrites their producer IDs and leader
-// epochs in place, and collects consecutive batches in a run, which takes one append.
+// appendBlock appends those of a block's batches that have offsets from start on, and returns errAtEnd after the last wanted one. It
+// rewrites their producer IDs and leader epochs in place, and collects consecutive batches in a run, which takes one append.
 func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offset) error {
 	d := l.download
 	cfg := l.log.Config()
@@ -121,6 +135,9 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 		if b.NextOffset() <= max(start, l.end) { // The batch was deleted or is already in the log. Such batches come first, so the run is empty.
 			data = data[len(b):]
 			continue
+		}
+		if int64(b.NextOffset()) > l.wanted.End {
+			return cmp.Or(l.append(ctx, data[:run]), errAtEnd)
 		}
 		// A salvage (decision 0041) replaces lost records with one empty batch. If the backup already had some of those records, they take precedence.
 		if b.BaseOffset() < next && b.IsPlaceholder() {
@@ -211,11 +228,11 @@ func (l *loader) skipTo(ctx context.Context, offset record.Offset) error {
 	return l.replicateAndDeleteBelow(ctx, offset)
 }
 
-// finish gives the log the chain's start and end. It aborts the transactions that are still open, because no coordinator
+// finish gives the log the wanted start and end. It aborts the transactions that are still open, because no coordinator
 // knows them, and they would block read_committed consumers forever.
-func (l *loader) finish(ctx context.Context, chain archive.Chain) error {
+func (l *loader) finish(ctx context.Context) error {
 	d := l.download
-	if err := l.fillGap(ctx, record.Offset(chain.End), 0); err != nil {
+	if err := l.fillGap(ctx, record.Offset(l.wanted.End), 0); err != nil {
 		return err
 	}
 	for _, marker := range l.replica.BuildAbortMarkers(l.log, d.epoch, d.restorer.archiver.Now()) {
@@ -223,7 +240,7 @@ func (l *loader) finish(ctx context.Context, chain archive.Chain) error {
 			return err
 		}
 	}
-	return l.replicateAndDeleteBelow(ctx, record.Offset(chain.Start))
+	return l.replicateAndDeleteBelow(ctx, record.Offset(l.wanted.First))
 }
 
 // replicateAndDeleteBelow waits until the whole log is flushed and replicated, and then deletes the records below start on all replicas.

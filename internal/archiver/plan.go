@@ -29,6 +29,8 @@ const (
 	stateSkipped  = "skipped"  // The name is taken, and the request has --skip-existing.
 	stateCanceled = "canceled" // The request has --cancel, and deletes the partial topic.
 
+	stateDeleted = "deleted" // A listing has the topic, which no longer exists in the cluster.
+
 	// The status says how far the restore has come.
 	stateRestoring = "restoring" // The topic is loading.
 	stateFailed    = "failed"    // The topic is loading, but every unfinished partition waits at a missing or corrupt object.
@@ -51,7 +53,9 @@ type plan struct {
 	backupID string
 	// checkpoint is the chosen checkpoint. A topic that was deleted before it comes from an earlier one; see target.version.
 	checkpoint *archive.Checkpoint
-	targets    []*target
+	// checkpoints has all checkpoints of the chosen backup, oldest first.
+	checkpoints []archive.Name
+	targets     []*target
 	// settings has the records of the ACLs, quotas and group configs to create.
 	settings []metadata.Record
 
@@ -70,6 +74,8 @@ type target struct {
 	version archive.TopicVersion
 	// local is the topic that already has the name in this cluster, or nil.
 	local *metadata.Topic
+	// mayReplace means that the request has --replace, and that local can be replaced.
+	mayReplace bool
 
 	// The restored topic gets these overrides and this replication factor. isTiered follows from the overrides.
 	configs  config.Map
@@ -82,6 +88,9 @@ type target struct {
 func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*result, error) {
 	if req.NewName != "" && len(req.Topics) != 1 {
 		return nil, errors.New("a new name needs exactly one topic")
+	}
+	if req.Replace && len(req.Topics) == 0 {
+		return nil, errors.New("only named topics can be replaced")
 	}
 	store, err := a.openRestoreBucket(req.Url)
 	if err != nil {
@@ -104,6 +113,8 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	}
 	p.checkSpace(ctx)
 	p.planSettings()
+	p.planApplications(ctx)
+	p.suggestExactCheckpoint()
 	if p.restoresAll() && len(p.targets) == 0 && len(p.settings) == 0 {
 		p.blockers.Add("backup "+p.backupID, "the checkpoint has no topics: see "+p.formatCommand("list"))
 	}
@@ -147,11 +158,8 @@ func (p *plan) formatExportCommand() string {
 // add adds a target for a topic of the backup, and notes what the backup lacks of that topic.
 func (p *plan) add(v archive.TopicVersion) {
 	name := cmp.Or(p.req.NewName, v.Topic.Name)
-	t := &target{version: v, local: p.img.Topic(name), restoredTopic: restoredTopic{
-		Name: name, SourceName: v.Topic.Name, State: stateNew, Checkpoint: v.Checkpoint.Name.Number, CompleteMs: v.Topic.CompleteMs(),
-		PartitionCount: int32(len(v.Topic.Partitions)), GroupCount: int32(len(v.Topic.Groups)),
-	}}
-	t.Offsets, t.Bytes = v.Topic.Size()
+	t := &target{version: v, local: p.img.Topic(name), restoredTopic: describeVersion(v, name, stateNew)}
+	t.mayReplace = p.req.Replace && t.local != nil && p.findReplacementObstacle(t) == ""
 	replacesSchemas := name == registry.Topic && v.Topic.Name != registry.Topic
 	if metadata.IsInternal(name) || replacesSchemas {
 		p.blockers.Add(name, "the brokers own that topic: choose another name with --as")
@@ -161,20 +169,32 @@ func (p *plan) add(v archive.TopicVersion) {
 	p.chooseReplicas(t)
 	p.targets = append(p.targets, t)
 
-	atMs := v.Checkpoint.Name.Time.UnixMilli()
-	if t.Checkpoint > p.response.Checkpoint { // The response names the newest checkpoint that any target comes from.
+	if atMs := v.Checkpoint.Name.Time.UnixMilli(); atMs > p.response.TimeMs { // The response names the newest checkpoint of any target.
 		p.response.Checkpoint = t.Checkpoint
 		p.response.TimeMs = atMs
 	}
 	switch t.CompleteMs {
-	case atMs: // The topic is complete.
+	case v.Checkpoint.CutMs: // The topic is complete.
 	case 0:
-		p.notes.Add(name, "the first upload had not finished, so the topic may lack records of any age")
+		t.Inexact = "its first upload had not finished, so it may lack records of any age"
 	default:
-		p.notes.Add(name, "the upload was behind, so the topic may lack records from "+formatTime(t.CompleteMs)+" on")
+		t.Inexact = "its upload was behind, so it may lack records from " + formatTime(t.CompleteMs) + " on"
 	}
-	if v.Checkpoint.OffsetsMs != atMs {
-		p.notes.Add(name, "a group coordinator was unavailable, so the offsets of some groups are older, or missing")
+}
+
+// suggestExactCheckpoint notes the last exact checkpoint, if the request restores an inexact topic from the chosen one.
+func (p *plan) suggestExactCheckpoint() {
+	isAffected := func(t *target) bool {
+		return t.State == stateNew && t.Inexact != "" && t.version.Checkpoint == p.checkpoint
+	}
+	if !slices.ContainsFunc(p.targets, isAffected) {
+		return
+	}
+	for _, n := range slices.Backward(p.checkpoints) {
+		if n.Number < p.checkpoint.Name.Number && !n.IsInexact {
+			p.note("the last exact checkpoint is from %s; --at %d selects it", n.FormatTime(), n.Number)
+			return
+		}
 	}
 }
 
@@ -230,7 +250,7 @@ func (p *plan) chooseTiering(t *target) {
 // listLocalConfigs returns the overrides that an operator has given the existing topic, which take precedence over the
 // backup's. The overrides of a topic that was restored before do not count, because that restore chose them.
 func (p *plan) listLocalConfigs(t *target) config.Map {
-	if t.local == nil || p.img.LastBegunRestore(t.local.ID) != nil {
+	if t.local == nil || t.mayReplace || p.img.LastBegunRestore(t.local.ID) != nil {
 		return nil
 	}
 	return p.img.Config(topicResource(t.Name))
@@ -242,11 +262,11 @@ func (p *plan) listLocalConfigs(t *target) config.Map {
 func (p *plan) chooseReplicas(t *target) {
 	original := t.version.Topic.ReplicationFactor
 	t.replicas = original
-	if p.backupID != ownBackupID(p.img) {
+	if !p.isOwnBackup() {
 		t.replicas = max(original, p.defaultReplicas())
 	}
 	t.replicas = min(t.replicas, p.img.RemainingBrokerCount())
-	if t.local != nil {
+	if t.local != nil && !t.mayReplace {
 		t.replicas = t.local.Partitions[0].EstablishedReplicas()
 	}
 	if t.replicas < original {
@@ -259,7 +279,7 @@ func (p *plan) defaultReplicas() int {
 }
 
 // checkExisting decides about each target whose name is taken. The request then resumes an earlier restore, fills an unused
-// topic, skips the target, or is blocked. It never overwrites a record.
+// topic, replaces the topic, skips the target, or is blocked. It never overwrites a record.
 func (p *plan) checkExisting(ctx context.Context) {
 	var existing []*target
 	isTaken := make(map[string]bool)
@@ -276,11 +296,15 @@ func (p *plan) checkExisting(ctx context.Context) {
 	in := p.inspectLocal(ctx, existing)
 	for _, t := range existing {
 		switch obstacle := findObstacle(in, t); {
+		case t.mayReplace:
+			p.planReplacement(in, t)
 		case obstacle == "":
 			p.notes.Add(t.Name, "the existing topic never had a record, and is filled")
 		case p.req.SkipExisting:
 			t.State = stateSkipped
 			t.Retention = nil
+		case p.req.Replace:
+			p.blockers.Add(t.Name, p.findReplacementObstacle(t))
 		default:
 			p.blockers.Add(t.Name, obstacle)
 		}
@@ -298,7 +322,7 @@ func (p *plan) resume(t *target) bool {
 
 	// The backup may have gained checkpoints since the earlier request. The earlier choice stands, unless the operator has now
 	// chosen a checkpoint with --at, or names a topic whose restore is done and so expects a newer copy.
-	if earlier.Checkpoint != t.Checkpoint {
+	if earlier.Checkpoint != t.Checkpoint || earlier.FinalKey != findFinalKey(t.version.Checkpoint.Name) {
 		expectsNewerCopy := !isLoading && !p.restoresAll()
 		if p.hasPointInTime() || expectsNewerCopy {
 			return false
@@ -339,15 +363,14 @@ func (p *plan) inspectLocal(ctx context.Context, targets []*target) (in *inspect
 
 // findObstacle returns why the local topic cannot take the restored records, or "".
 func findObstacle(in *inspection, t *target) string {
-	// The advice has the topic's ID. Once the local topic is deleted, its name would select the backup of that topic instead.
-	advice := fmt.Sprintf(": restore under another name with --as, use --skip-existing, or delete it and use --topic %s", t.version.Topic.ID)
+	const advice = ": --replace backs up and deletes the existing topic, --as restores under another name, and --skip-existing skips it"
 	switch local := in.img.TopicByID(t.local.ID); {
 	case local == nil:
 		return "the existing topic has just been deleted: run the command again"
 	case in.img.RestoreState(local.ID) == metadata.RestoreLoading:
 		return "the topic is being restored from another checkpoint: first run " + formatCancelCommand(t.Name)
 	case in.img.MirroredTopic(local.ID) != nil:
-		return "the topic exists, and belongs to a mirror" + advice
+		return "the topic exists, and belongs to a mirror: restore under another name with --as, or use --skip-existing"
 	case in.checkInspected(local) != nil:
 		return fmt.Sprintf("the topic exists, and may have records (%v): run the command again when `jocko cluster health` is clear, or use --as",
 			in.checkInspected(local))
@@ -418,8 +441,16 @@ func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, e
 	if replicas == p.defaultReplicas() {
 		replicas = -1 // As in CreateTopics, -1 selects the default, which grows when the cluster gets more brokers.
 	}
+	var removal []metadata.Record
+	if img.TopicByID(t.ReplacedId) != nil {
+		removal = []metadata.Record{&protocol.RemoveTopicRecord{TopicId: t.ReplacedId}}
+		var err error
+		if img, _, err = img.Apply(removal); err != nil {
+			return nil, err
+		}
+	}
 	id, records, err := p.archiver.Controller.DecideTopicCopy(img, t.Name, int(t.PartitionCount), replicas, t.configs)
-	return append(records, beginLoading(id, t.version, p.req)), err
+	return slices.Concat(removal, records, []metadata.Record{beginLoading(id, t.version, p.req)}), err
 }
 
 // execute commits the plan's settings, and moves its new targets to metadata.RestoreLoading. The leaders do the rest. After
@@ -434,7 +465,7 @@ func (p *plan) execute(ctx context.Context) error {
 
 	// An existing topic is hidden first and inspected afterwards, so that no write can come in between.
 	fresh := p.listTargets(stateNew)
-	existing := slices.DeleteFunc(slices.Clone(fresh), func(t *target) bool { return t.local == nil })
+	existing := slices.DeleteFunc(slices.Clone(fresh), func(t *target) bool { return t.local == nil || t.isReplacing() })
 	err := commitEach(ctx, p.archiver, existing, func(img *metadata.Image, t *target) []metadata.Record {
 		if img.TopicByID(t.local.ID) == nil || img.IsBeingCopied(t.local.ID) {
 			return nil
@@ -445,6 +476,10 @@ func (p *plan) execute(ctx context.Context) error {
 		return err
 	}
 	in := p.inspectLocal(ctx, existing)
+	final, err := p.saveReplaced(ctx, fresh)
+	if err != nil {
+		return err
+	}
 
 	// The schemas are submitted first, because the releaser holds the other topics back only while the schemas are loading.
 	schemasIndex := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic })
@@ -453,7 +488,7 @@ func (p *plan) execute(ctx context.Context) error {
 	}
 	return forEach(ctx, fresh, func(ctx context.Context, t *target) error {
 		return p.archiver.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-			if obstacle := findLateObstacle(img, in, t); obstacle != "" {
+			if obstacle := findLateObstacle(img, in, final, t); obstacle != "" {
 				return nil, fmt.Errorf("topic %s has changed since the restore was planned, and is not restored: %s", t.Name, obstacle)
 			}
 			return p.decideTopic(img, t)
@@ -462,13 +497,17 @@ func (p *plan) execute(ctx context.Context) error {
 }
 
 // findLateObstacle returns why a target cannot begin loading in the latest image, or "" if it can. Its name must be free, or belong to
-// a reserved topic that the inspection has found to be unused.
-func findLateObstacle(img *metadata.Image, in *inspection, t *target) string {
+// a reserved topic that the inspection has found to be unused, or to a replaced topic whose records the final round has saved.
+func findLateObstacle(img *metadata.Image, in *inspection, final *round, t *target) string {
 	switch {
 	case img.Topic(t.Name) == nil:
 		return ""
 	case t.local == nil, img.TopicByID(t.local.ID) == nil:
 		return "a client has just created the topic: run the command again"
+	case t.isReplacing() && final.hasAllRecords(img, img.Topic(t.Name)):
+		return ""
+	case t.isReplacing():
+		return "the existing topic may have received records since it was backed up: run the command again"
 	case findObstacle(in, t) != "":
 		return findObstacle(in, t)
 	case img.RestoreState(t.local.ID) != metadata.RestoreReserved:

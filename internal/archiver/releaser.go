@@ -32,6 +32,8 @@ type releaser struct {
 type checkpointID struct {
 	backup string
 	number int64
+	// finalKey is RestoreRecord.FinalKey.
+	finalKey string
 }
 
 // run polls the restores until ctx ends, and sleeps while there are none. On a node that is not the active controller, it only waits to
@@ -116,21 +118,22 @@ func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 
 // findCheckpoint returns the name of the checkpoint that a restore reads. It fails if the store lacks that checkpoint.
 func (a *Archiver) findCheckpoint(ctx context.Context, store bucket.Store, r *protocol.RestoreRecord) (archive.Name, error) {
-	names, err := archive.ListCheckpoints(ctx, store, r.BackupId, r.Checkpoint)
+	names, err := archive.ListWithFinals(ctx, store, r.BackupId, r.Checkpoint)
 	if err != nil {
 		return archive.Name{}, err
 	}
-	if len(names) == 0 || names[0].Number != r.Checkpoint {
+	i := slices.IndexFunc(names, func(n archive.Name) bool { return n.Number == r.Checkpoint && findFinalKey(n) == r.FinalKey })
+	if i < 0 {
 		return archive.Name{}, fmt.Errorf("node %d does not find checkpoint %d of backup %s: either the nodes do not share the bucket, and the restore "+
 			"waits until they do, or the checkpoint has expired, and you must repeat your command with --cancel",
 			a.Store.Self(), r.Checkpoint, r.BackupId)
 	}
-	return names[0], nil
+	return names[i], nil
 }
 
 // readTopic returns the source of a restore as its checkpoint has it.
 func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecord) (*archive.Topic, error) {
-	id := checkpointID{restore.BackupId, restore.Checkpoint}
+	id := checkpointID{restore.BackupId, restore.Checkpoint, restore.FinalKey}
 	if r.cache[id] == nil {
 		store, err := r.archiver.restorer.getStore(restore.Url)
 		if err != nil {
@@ -175,7 +178,7 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 		for _, o := range saved.Groups[id] {
 			if o.Partition >= 0 && int(o.Partition) < len(offsets) {
 				to := &offsets[o.Partition]
-				to.CommittedOffset = max(to.CommittedOffset, min(o.Offset, restore.Chains[o.Partition].End))
+				to.CommittedOffset = max(to.CommittedOffset, min(o.Offset, findSource(restore, o.Partition).Range().End))
 				to.Metadata = string(o.Metadata)
 			}
 		}
@@ -197,15 +200,15 @@ func (r *releaser) release(ctx context.Context, in *inspection, restore protocol
 	t := in.img.TopicByID(restore.TopicId)
 	var lostOffsets int64
 	for _, id := range listPartitions(t) {
-		chain := restore.Chains[id.Partition]
-		lostOffsets += max(min(in.partitions[id].Start, chain.End)-chain.Start, 0)
+		wanted := findSource(&restore, id.Partition).Range()
+		lostOffsets += max(min(in.partitions[id].Start, wanted.End)-wanted.First, 0)
 	}
 
 	err := a.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
 		if !in.holdsIn(img, t.ID) {
 			return nil, fmt.Errorf("topic %s was deleted or got a new leader while its restore was being completed; the controller checks it again", t.Name)
 		}
-		return []metadata.Record{finishLoading(restore, lostOffsets)}, nil
+		return []metadata.Record{finishLoading(restore, lostOffsets, a.Now())}, nil
 	})
 	if err == nil {
 		a.Changes.Info("topic restored", "topic", t.Name, "backup", restore.BackupId, "checkpoint", restore.Checkpoint, "lost_offsets", lostOffsets)

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -47,12 +48,30 @@ func beginLoading(topic metadata.TopicID, source archive.TopicVersion, req *requ
 	next := &protocol.RestoreRecord{
 		TopicId: topic, State: protocol.RestoreLoading, Url: req.Url, AcceptsLoss: req.AcceptLoss,
 		BackupId: checkpoint.Name.Backup, Checkpoint: checkpoint.Name.Number, Predecessors: checkpoint.Predecessors,
-		SourceTopicId: source.Topic.ID.UUID,
+		SourceTopicId: source.Topic.ID.UUID, FinalKey: findFinalKey(checkpoint.Name), HasSettings: len(req.Topics) == 0,
 	}
 	for _, p := range source.Topic.Partitions {
 		next.Chains = append(next.Chains, protocol.RestoreRecordChain(p.Chain.Record()))
+		next.Ends = append(next.Ends, p.Range().End)
 	}
 	return next
+}
+
+// findFinalKey returns the RestoreRecord.FinalKey for a checkpoint.
+func findFinalKey(n archive.Name) string {
+	if n.IsFinal() {
+		return n.Key()
+	}
+	return ""
+}
+
+// findSource returns what a loading topic restores into one of its partitions.
+func findSource(r *protocol.RestoreRecord, partition int32) archive.Partition {
+	p := archive.Partition{Chain: archive.ChainOf(protocol.ArchiveRecordChain(r.Chains[partition]))}
+	if len(r.Ends) > 0 {
+		p.Excess = p.Chain.End - r.Ends[partition]
+	}
+	return p
 }
 
 // resumeLoading applies the options of a repeated request. Even if they are unchanged, the new record makes the leaders retry at once.
@@ -63,10 +82,11 @@ func resumeLoading(current protocol.RestoreRecord, req *request) *protocol.Resto
 }
 
 // finishLoading shows the topic to clients. lostOffsets counts the offsets that the leaders skipped because of --accept-loss.
-func finishLoading(current protocol.RestoreRecord, lostOffsets int64) *protocol.RestoreRecord {
+func finishLoading(current protocol.RestoreRecord, lostOffsets int64, now time.Time) *protocol.RestoreRecord {
 	current.State = protocol.RestoreDone
 	current.LostOffsets = lostOffsets
-	current.Chains = nil // The record stays as long as the topic, and nothing needs the chains any more.
+	current.DoneMs = now.UnixMilli()
+	current.Chains, current.Ends = nil, nil // The record stays as long as the topic, and nothing needs the chains any more.
 	return &current
 }
 

@@ -29,36 +29,56 @@ const (
 	roundPollPeriod = uploadWait / 2
 )
 
-// A round is one attempt of the active controller to write a checkpoint. It has the leaders upload their partitions, commits the
-// positions that they report, and writes those positions to the bucket (rules 2 and 5 of decision 0079). A partition that fails to
-// upload does not fail the round: the checkpoint then has the partition's earlier position, and the status reports the topic as late.
+// A round is one attempt of the active controller to write a checkpoint. It takes a cut, has the leaders upload their partitions up to
+// that cut, commits the positions that they report, and writes those positions to the bucket (decision 0082, and rule 2 of decision
+// 0079). A partition that fails to upload does not fail the round: the checkpoint then has the partition's earlier position, and marks
+// the topic as inexact.
 type round struct {
 	archiver *Archiver
-	// id is random. It lets a leader distinguish a new round from a repeated request.
+	// id is random. It lets a leader distinguish the pins of two rounds.
 	id    int64
 	began time.Time
-	store bucket.Store
+	// deletion is nil, unless this is the final round of topics that are about to be deleted.
+	deletion *deletion
+	store    bucket.Store
 	// backup is the BackupRecord as this round last read or committed it.
 	backup protocol.BackupRecord
 	// previous is the newest checkpoint in the bucket. It supplies whatever this round cannot obtain.
 	previous *archive.Checkpoint
 
-	// checkpoint is the checkpoint that the round is building, and problems says what the checkpoint lacks.
+	cut *cut
+	// checkpoint is the checkpoint that the round is building.
 	checkpoint *archive.Checkpoint
-	problems   health.Findings
+	// lateProblems says which partitions lack records in the checkpoint, and flaws says why other topics are inexact.
+	lateProblems, flaws health.Findings
 
 	// mu guards the following fields and checkpoint.TopicDefaults during pollLeaders, which has a goroutine for each leader.
 	mu sync.Mutex
 	// outcomes has an entry for each partition that the round has requested.
 	outcomes map[partitionID]outcome
+	// pending has the partitions for which the round is still polling. Only the round's own goroutine replaces it.
+	pending []partitionID
 	// objectCount is the number of objects that the leaders have written since the previous round.
 	objectCount int64
 }
 
+func (a *Archiver) newRound() *round {
+	return &round{
+		archiver: a, id: a.newNonce(), began: time.Now(), outcomes: make(map[partitionID]outcome),
+		lateProblems: health.Findings{}, flaws: health.Findings{},
+	}
+}
+
 // An outcome is the last known state of a partition's upload in a round.
 type outcome struct {
-	// isComplete means that the committed position has reached the round's goal.
+	// position is the last position that the round has seen committed, or the zero value.
+	position archive.Chain
+	// isComplete means that position has reached the cut.
 	isComplete bool
+	// hasDiverged means that an unclean election has replaced records of the cut, so no position will reach it.
+	hasDiverged bool
+	// compactedTo is the highest turnResult.compactedTo that a leader has reported.
+	compactedTo int64
 	// problem says why the last attempt failed. It is empty while the upload makes progress.
 	problem string
 }
@@ -82,6 +102,17 @@ func (r *round) commit(ctx context.Context, next protocol.BackupRecord) error {
 	if err == nil {
 		r.backup = next
 	}
+	return err
+}
+
+// open reads the BackupRecord, which must exist, and opens the bucket. It fails if this cluster must not write to the backup.
+func (r *round) open() (err error) {
+	img := r.archiver.Store.Image()
+	r.backup = *img.Backup()
+	if r.backup.Generation != img.Generation().ID {
+		return errOtherGeneration
+	}
+	r.store, err = r.archiver.OwnBucket()
 	return err
 }
 
@@ -113,26 +144,17 @@ func (r *round) markBucket(ctx context.Context) error {
 // run builds and writes the checkpoint. docs/internals/backup-and-tiering.md has a worked example.
 func (r *round) run(ctx context.Context) error {
 	a := r.archiver
-	r.problems = health.Findings{}
-	r.checkpoint = &archive.Checkpoint{TopicDefaults: r.previous.TopicDefaults, Name: r.chooseName()}
-
-	// A group's offset refers to records, and a record refers to its schema. Each is read before what it refers to, so that the
-	// checkpoint has the records below every offset, and the schema of every record.
-	offsets := r.readOffsets(ctx)
-	if err := r.uploadTopics(ctx, func(name string) bool { return name != registry.Topic }); err != nil {
+	if err := r.cutAndUpload(ctx, failoverTime); err != nil {
 		return err
 	}
-	if err := r.uploadTopics(ctx, func(name string) bool { return name == registry.Topic }); err != nil {
+	if err := r.excludeOmitted(ctx, r.cut.img); err != nil {
 		return err
 	}
-
-	// Everything else comes from one image, whose index becomes the checkpoint's MetadataIndex.
-	img := a.Store.Image()
-	if err := r.excludeOmitted(ctx, img); err != nil {
-		return err
-	}
-	r.addTopics(img, offsets)
-	r.addSettings(img)
+	r.addTopics()
+	r.addOmitted()
+	r.addPredecessors()
+	r.addSettings(r.cut.img)
+	r.checkpoint.Name = r.chooseName()
 
 	// A write can succeed long after its timeout. The name is therefore committed first, or a later round could mistake this
 	// checkpoint for that of another cluster.
@@ -147,7 +169,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 
 	summary := r.summarize()
-	if len(r.problems) > 0 && claim.Problem == "" {
+	if len(r.listProblems()) > 0 && claim.Problem == "" {
 		a.Logger.Warn("checkpoint of the backup is incomplete", "checkpoint", summary.WrittenNumber, "problem", summary.Problem)
 	} else if summary.Problem == "" && claim.Problem != "" {
 		a.Logger.Info("backup is complete again", "checkpoint", summary.WrittenNumber)
@@ -155,14 +177,31 @@ func (r *round) run(ctx context.Context) error {
 	return r.commit(ctx, summary)
 }
 
-// chooseName returns the name of the round's checkpoint.
+// cutAndUpload takes the round's cut, for which it waits up to patience, and has the leaders upload up to that cut.
+func (r *round) cutAndUpload(ctx context.Context, patience time.Duration) (err error) {
+	if r.cut, err = r.takeCut(ctx, patience); err != nil {
+		return err
+	}
+	r.checkpoint = &archive.Checkpoint{
+		ClusterID: r.cut.img.ClusterID(), MetadataIndex: int64(r.cut.img.Index()), CutMs: r.cut.began.UnixMilli(), TopicDefaults: r.previous.TopicDefaults,
+	}
+	return r.uploadTopics(ctx)
+}
+
+// listProblems returns what the checkpoint lacks because of faults.
+func (r *round) listProblems() []string {
+	return slices.Concat(r.lateProblems.Lines(), r.flaws.Lines())
+}
+
+// chooseName returns the name of the round's checkpoint, which must have its topics.
 func (r *round) chooseName() archive.Name {
 	a := r.archiver
-	now := time.UnixMilli(a.Now().UnixMilli()).UTC()
+	now := r.cut.time()
 	elapsed := min(max(now.Sub(r.previous.Name.Time), 0), a.interval()) // See archive.Name.ClockMs.
 	return archive.Name{
 		Backup: r.backup.Id, Number: r.backup.ClaimedNumber + 1, Time: now,
 		ClockMs: r.previous.Name.ClockMs + elapsed.Milliseconds(), Nonce: a.newNonce(),
+		IsInexact: slices.ContainsFunc(r.checkpoint.Topics, func(t *archive.Topic) bool { return t.Inexact != "" }),
 	}
 }
 
@@ -182,28 +221,44 @@ func (a *Archiver) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
 	return config.BackupEnable.In(config.Inherited{Overrides: overrides, Broker: a.Config(img)})
 }
 
-// uploadTopics has the leaders upload the included topics that selects accepts, and commits their positions. It returns when
-// all partitions are complete or shouldGiveUp holds, and r.outcomes then has the results. It fails only if a commit fails or
-// ctx ends.
-func (r *round) uploadTopics(ctx context.Context, selects func(name string) bool) error {
-	a := r.archiver
-	img := a.Store.Image()
-	var pending []partitionID
+// selects reports whether the round backs a topic up.
+func (r *round) selects(img *metadata.Image, t *metadata.Topic) bool {
+	return (r.deletion == nil || r.deletion.topics[t.ID]) && r.archiver.isIncluded(img, t)
+}
+
+// listTopics returns the topics that the round backs up, in name order.
+func (r *round) listTopics(img *metadata.Image) (topics []*metadata.Topic) {
 	for t := range img.Topics() {
-		if selects(t.Name) && a.isIncluded(img, t) {
-			pending = append(pending, listPartitions(t)...)
+		if r.selects(img, t) {
+			topics = append(topics, t)
 		}
 	}
+	return topics
+}
+
+// uploadTopics has the leaders upload the partitions that the cut has read, and commits their positions. It returns when all partitions
+// are complete or shouldGiveUp holds, and r.outcomes then has the results. It fails only if a commit fails or ctx ends.
+func (r *round) uploadTopics(ctx context.Context) error {
+	var pending []partitionID
+	for _, t := range r.listTopics(r.cut.img) {
+		pending = append(pending, listPartitions(t)...)
+	}
+	pending = slices.DeleteFunc(pending, func(id partitionID) bool {
+		_, isRead := r.cut.readings[id]
+		return !isRead
+	})
+	defer r.setPending(nil)
 
 	for began := time.Now(); len(pending) > 0; {
+		r.setPending(pending)
 		polledAt := time.Now()
 		if err := r.pollLeaders(ctx, pending); err != nil {
 			return err
 		}
-		img = a.Store.Image()
+		img := r.archiver.Store.Image()
 		pending = slices.DeleteFunc(pending, func(id partitionID) bool {
 			hasLeftBackup := findPartition(img, id) == nil || img.IsRestoring(id.TopicId)
-			return r.outcomes[id].isComplete || hasLeftBackup
+			return r.outcomes[id].isComplete || r.outcomes[id].hasDiverged || hasLeftBackup
 		})
 		if len(pending) == 0 || r.shouldGiveUp(pending, time.Since(began)) {
 			break
@@ -213,14 +268,30 @@ func (r *round) uploadTopics(ctx context.Context, selects func(name string) bool
 	return nil
 }
 
+func (r *round) setPending(pending []partitionID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pending = slices.Clone(pending)
+}
+
+// isWaitingFor reports whether the round is still polling a partition of one of the topics. Any goroutine may call it.
+func (r *round) isWaitingFor(topics map[metadata.TopicID]bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.pending, func(id partitionID) bool { return topics[id.TopicId] })
+}
+
 // shouldGiveUp reports whether the round should write its checkpoint without the pending partitions, after it has polled them for the
 // given time. One bad partition must not stop the backup of all others.
 func (r *round) shouldGiveUp(pending []partitionID, polledFor time.Duration) bool {
+	if r.deletion != nil && time.Since(r.began) > r.deletion.timeout*4/5-uploadWait { // Another poll would leave no time to write.
+		return true
+	}
 	if polledFor <= failoverTime { // A leader election may still end the problems.
 		return false
 	}
 	isAnyUploading := slices.ContainsFunc(pending, func(id partitionID) bool { return r.outcomes[id].problem == "" })
-	return !isAnyUploading || time.Since(r.began) > r.timeout()
+	return !isAnyUploading || polledFor > r.timeout()
 }
 
 // timeout returns how long the round waits for uploads that make progress. Longer uploads continue, and a later round commits them.
@@ -236,18 +307,23 @@ func (r *round) pollLeaders(ctx context.Context, pending []partitionID) error {
 	img := r.archiver.Store.Image()
 	byLeader := make(map[metadata.BrokerID][]partitionID)
 	for _, id := range pending {
-		r.outcomes[id] = outcome{problem: noLeaderProblem}
+		o := r.outcomes[id]
+		o.problem = noLeaderProblem
+		r.outcomes[id] = o
 		if p := findPartition(img, id); p != nil && p.Leader != metadata.NoLeader {
 			byLeader[p.Leader] = append(byLeader[p.Leader], id)
 		}
 	}
 	var g errgroup.Group
 	for leader, ids := range byLeader {
-		g.Go(func() error {
-			return r.pollLeader(ctx, leader, &protocol.UploadPartitionsRequest{
-				MetadataOffset: int64(img.Index()), Round: r.id, CheckpointKey: r.previous.Name.Key(), Partitions: ids,
-			})
-		})
+		req := &protocol.UploadPartitionsRequest{
+			MetadataOffset: int64(r.cut.img.Index()), Round: r.id, CheckpointKey: r.previous.Name.Key(), Partitions: ids,
+		}
+		for _, id := range ids {
+			at := r.cut.readings[id]
+			req.Positions = append(req.Positions, protocol.UploadPartitionsRequestPosition{Start: at.Start, End: at.End, LastEpoch: at.LastEpoch})
+		}
+		g.Go(func() error { return r.pollLeader(ctx, leader, req) })
 	}
 	return cmp.Or(g.Wait(), ctx.Err())
 }
@@ -258,15 +334,20 @@ type report struct {
 	protocol.UploadPartitionsResponsePartition
 	// rejection says why decidePosition has rejected the position, and is nil otherwise.
 	rejection error
+	// isTierCommitted means that the position is part of the partition's committed chain. If the partition has just become tiered, its
+	// leader may have reported a position in another chain.
+	isTierCommitted bool
 }
 
-// outcome returns the state of the upload, once the controller has decided about the position.
-func (p *report) outcome(leader metadata.BrokerID) outcome {
-	o := outcome{isComplete: p.IsComplete, problem: p.Problem}
+// update returns the state of the upload after the report, once the controller has decided about the position.
+func (p *report) update(o outcome, leader metadata.BrokerID) outcome {
+	o.isComplete, o.hasDiverged, o.problem = p.IsComplete, p.HasDiverged, p.Problem
+	o.compactedTo = max(o.compactedTo, p.CompactedTo)
+	// An earlier poll or the leader of a tiered partition may have committed the position.
+	wasCommittedBefore := errors.Is(p.rejection, archive.ErrNotNewer) || errors.Is(p.rejection, archive.ErrAlreadyTiered) && p.isTierCommitted
 	switch {
-	case p.rejection == nil:
-	case errors.Is(p.rejection, archive.ErrNotNewer), errors.Is(p.rejection, archive.ErrAlreadyTiered):
-		// The position was already committed, by an earlier poll or by the leader of a tiered partition.
+	case p.rejection == nil, wasCommittedBefore:
+		o.position = archive.ChainOf(protocol.ArchiveRecordChain(p.Chain))
 	case errors.Is(p.rejection, archive.ErrChainBroken), errors.Is(p.rejection, archive.ErrChainExcluded):
 		// A leader that is still uploading begins a new chain in its next turn. One that is done takes no more turns in this round.
 		if p.IsComplete {
@@ -293,11 +374,13 @@ func (r *round) pollLeader(ctx context.Context, leader metadata.BrokerID, req *p
 			reports[i].UploadPartitionsResponsePartition = resp.Partitions[i]
 		}
 	}
-	nonce := r.backup.ClaimedNonce
 	err := commitEach(ctx, r.archiver, reports, func(img *metadata.Image, p *report) []metadata.Record {
-		if !isLastClaim(img, nonce) { // The round is outdated, and will fail when it claims its checkpoint.
+		if img.Backup().Id != r.backup.Id {
+			p.rejection = errBackupReset
 			return nil
 		}
+		committed := findProgress(img, p.id).Chain
+		p.isTierCommitted = p.Chain.Number == committed.Number && p.Chain.End <= committed.End
 		records, rejection := decidePosition(img, p)
 		p.rejection = rejection
 		return records
@@ -309,7 +392,7 @@ func (r *round) pollLeader(ctx context.Context, leader metadata.BrokerID, req *p
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range reports {
-		r.outcomes[p.id] = p.outcome(leader)
+		r.outcomes[p.id] = p.update(r.outcomes[p.id], leader)
 	}
 	r.objectCount += resp.ObjectCount
 	if len(resp.TopicDefaults) > 0 { // A broker's defaults replace those that came from the previous checkpoint.
@@ -357,7 +440,6 @@ func (r *round) excludeOmitted(ctx context.Context, snapshot *metadata.Image) er
 	var omitted []partitionID
 	for t := range snapshot.Topics() {
 		if !metadata.IsInternal(t.Name) && !r.archiver.isIncluded(snapshot, t) {
-			r.checkpoint.Excluded = append(r.checkpoint.Excluded, t.Name)
 			omitted = append(omitted, listPartitions(t)...)
 		}
 	}
@@ -367,7 +449,7 @@ func (r *round) excludeOmitted(ctx context.Context, snapshot *metadata.Image) er
 			return nil
 		}
 		next, err := findProgress(img, id).Exclude(int64(snapshot.Index()))
-		if err != nil { // The partition is tiered, so addTopics lists its topic as spared instead.
+		if err != nil { // The partition is tiered, so addOmitted lists its topic as spared instead.
 			return nil
 		}
 		return recordProgress(id, next)

@@ -22,7 +22,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 	if err != nil {
 		return err
 	}
-	p.checkpoint, err = backup.Read(ctx, p.req.Checkpoint, p.req.AtMs)
+	p.checkpoint, err = backup.Select(ctx, p.req.Checkpoint, p.req.AtMs)
 	if isCorrupt(err) {
 		return fmt.Errorf("%w; --at selects an earlier checkpoint", err)
 	}
@@ -30,9 +30,10 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		return err
 	}
 	p.backupID = backup.ID
+	p.checkpoints = backup.Checkpoints
 
 	if p.restoresAll() {
-		p.selectAll(backup)
+		p.selectAll(ctx, backup)
 		return nil
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(p.req.Topics))) {
@@ -55,7 +56,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
 // selectAll adds a target for each topic of the checkpoint, and a note for each topic that an operator might miss there.
-func (p *plan) selectAll(backup *archive.Backup) {
+func (p *plan) selectAll(ctx context.Context, backup *archive.Backup) {
 	p.response.Checkpoint = p.checkpoint.Name.Number
 	p.response.TimeMs = p.checkpoint.Name.Time.UnixMilli()
 	for _, t := range p.checkpoint.Topics {
@@ -67,6 +68,17 @@ func (p *plan) selectAll(backup *archive.Backup) {
 	for _, t := range p.checkpoint.Removed {
 		if _, isRetained := backup.FindLast(t); isRetained {
 			p.notes.Add(t.Name, "a topic of that name was deleted before the checkpoint, and needs --topic or --at")
+		}
+	}
+
+	// The other topics are from the checkpoint's moment, so a topic that was deleted later is restored from that moment too.
+	deletedLater := slices.DeleteFunc(backup.ListSources(p.checkpoint), func(s archive.Source) bool {
+		return !s.Checkpoint.IsFinal() || s.Checkpoint.Time.Before(p.checkpoint.Name.Time)
+	})
+	backup.Prefetch(ctx, deletedLater)
+	for _, s := range deletedLater {
+		if v, _ := backup.ReadSource(ctx, s); v.Topic != nil { // The restore does not need that checkpoint, so its errors do not matter.
+			p.notes.Add(v.Topic.Name, "a topic of that name was deleted after the checkpoint, and only --topic restores its last records")
 		}
 	}
 }
@@ -140,7 +152,7 @@ func (p *plan) mayBeUseful(ctx context.Context, b *archive.Backup) bool {
 func (p *plan) hasTopic(id archive.TopicID) bool { return p.img.TopicByID(id.UUID) != nil }
 
 func wasWrittenTo(t *archive.Topic) bool {
-	return slices.ContainsFunc(t.Partitions, func(p archive.Partition) bool { return p.Chain.End > 0 })
+	return slices.ContainsFunc(t.Partitions, func(p archive.Partition) bool { return p.Range().End > 0 })
 }
 
 // chooseVersion picks one of the topics that have had the requested name, which are given newest first. It notes the others.
@@ -166,7 +178,15 @@ func (p *plan) isWorthRestoring(v archive.TopicVersion) bool {
 	isDeleted := !p.hasTopic(v.Topic.ID)
 	// If an earlier restore has undone the deletion, then --as asks for a copy of the restored topic, which has the newer records too.
 	isCopyOfRestored := p.img.LastBegunRestore(v.Topic.ID.UUID) != nil && p.req.NewName != ""
-	return wasWrittenTo(v.Topic) && (isDeleted || isCopyOfRestored)
+	// A repeated --replace must choose the same topic again, and not the one that it has just deleted.
+	return wasWrittenTo(v.Topic) && !v.Topic.WasReplaced && (isDeleted || isCopyOfRestored)
+}
+
+// isOwnBackup reports whether this cluster has written the chosen backup, even if that was before a reset. The cluster ID cannot show
+// that, because an operator may give the same ID to a cluster that replaces a lost one.
+func (p *plan) isOwnBackup() bool {
+	own := p.img.Backup()
+	return own != nil && (own.Id == p.backupID || slices.Contains(own.EarlierIds, p.backupID))
 }
 
 // hasPointInTime reports whether the operator has chosen a checkpoint with --at.

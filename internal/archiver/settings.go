@@ -18,7 +18,7 @@ import (
 
 // planSettings chooses the ACLs, quotas and group configs to restore, and notes what is left to the operator.
 func (p *plan) planSettings() {
-	isOwn := p.backupID == ownBackupID(p.img)
+	isOwn := p.isOwnBackup()
 	c := p.checkpoint
 	if !p.restoresAll() {
 		// A topic that returns to its own cluster under its old name is still covered by that cluster's ACLs.
@@ -33,7 +33,9 @@ func (p *plan) planSettings() {
 		return
 	}
 
-	if isOwn { // Deleting a topic deletes no ACL or quota, so an operator has removed the missing ones on purpose.
+	// Deleting a topic deletes no ACL or quota. If this cluster has had those of the backup, an operator has removed the missing ones
+	// on purpose.
+	if isOwn || p.hasRestoredSettings() {
 		p.note("this cluster keeps its ACLs and quotas; %s has those of the checkpoint", p.formatExportCommand())
 		return
 	}
@@ -112,26 +114,30 @@ func (p *plan) planGroupConfigs(id string) {
 	}
 }
 
-// planSetting adds a record to the plan, unless the cluster already has that setting. A request that only repeats an earlier
-// one restores no settings, because the operator may have removed some since.
+// planSetting adds a record to the plan, unless the cluster already has that setting.
 func (p *plan) planSetting(r metadata.Record) {
-	if p.isRepeated() || hasSetting(p.img, r) {
+	if hasSetting(p.img, r) {
 		return
 	}
 	p.settings = append(p.settings, r)
-	switch r.(type) {
+	switch r := r.(type) {
 	case *protocol.AccessControlEntryRecord:
 		p.response.AclCount++
+		p.response.Acls = append(p.response.Acls, metadata.ACLOf(r).String())
 	case *protocol.ClientQuotaRecord:
 		p.response.QuotaCount++
 	}
 }
 
-// isRepeated reports whether an earlier request has already begun to restore every target of the plan. A skipped topic is no evidence
-// of an earlier request, so a request that skips a topic restores the settings every time.
-func (p *plan) isRepeated() bool {
-	wasNeverBegun := func(t *target) bool { return t.State == stateNew || t.State == stateSkipped }
-	return len(p.targets) > 0 && !slices.ContainsFunc(p.targets, wasNeverBegun)
+// hasRestoredSettings reports whether an earlier request has restored the settings of the chosen backup. A request commits its settings
+// before it begins its first topic, so any of its topics is evidence.
+func (p *plan) hasRestoredSettings() bool {
+	for t := range p.img.Topics() {
+		if earlier := p.img.LastBegunRestore(t.ID); earlier != nil && earlier.BackupId == p.backupID && earlier.HasSettings {
+			return true
+		}
+	}
+	return false
 }
 
 // hasSetting reports whether a record would repeat or overwrite something.

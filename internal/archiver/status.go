@@ -58,6 +58,9 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s.BackupId = r.Id
 	s.IntervalMs = cmp.Or(r.IntervalMs, s.IntervalMs)
 	s.RetentionMs = cmp.Or(r.RetentionMs, s.RetentionMs)
+	if isInGrace(r, a.Now()) {
+		s.GraceRetentionMs, s.GraceUntilMs = r.GraceRetentionMs, r.GraceUntilMs
+	}
 	s.Problem = r.Problem
 	s.Checkpoint = max(r.WrittenNumber, 0)
 	s.CheckpointMs = r.TimeMs
@@ -126,6 +129,9 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 		t := img.Topic(name)
 		if _, isRepeated := completeMs[name]; t != nil && !isRepeated {
 			completeMs[name] = findCompleteMs(img, t)
+			if a.isIncluded(img, t) {
+				s.IncludedTopics = append(s.IncludedTopics, name)
+			}
 			if img.RestoreState(t.ID) == metadata.RestoreDone {
 				s.Restores = append(s.Restores, restoreStatus{Topic: name, State: stateRestored, LostOffsets: img.LastBegunRestore(t.ID).LostOffsets})
 			}
@@ -163,11 +169,12 @@ func describeRestore(in *inspection, r *protocol.RestoreRecord) restoreStatus {
 	s := restoreStatus{Topic: t.Name, State: stateRestoring}
 	problems := health.Findings{}
 	for _, id := range listPartitions(t) {
-		chain := r.Chains[id.Partition]
+		source := findSource(r, id.Partition)
+		wanted := source.Range()
 		p := in.partitions[id]
-		s.Offsets += chain.End - chain.Start
-		s.RestoredOffsets += max(min(p.End, chain.End)-chain.Start, 0)
-		s.Bytes += chain.Bytes
+		s.Offsets += wanted.End - wanted.First
+		s.RestoredOffsets += max(min(p.End, wanted.End)-wanted.First, 0)
+		s.Bytes += source.Chain.Bytes
 		if t.Partitions[id.Partition].Leader == metadata.NoLeader {
 			p.Problem = noLeaderProblem
 		}

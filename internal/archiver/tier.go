@@ -24,7 +24,7 @@ var errChangeRejected = protocol.Reject(protocol.ErrNotLeaderOrFollower, "the co
 	"because the partition's leader or state had changed; the current leader continues from the committed position")
 
 // advanceTier runs one turn of a tiered partition. It uploads and commits an object if one is due, and then enforces retention.
-func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round int64) error {
+func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, wanted goal) error {
 	a := w.uploader.archiver
 	// The log's start is read before the committed position. An eviction follows a commit, so in the other order a concurrent eviction
 	// would appear to be a gap between the chain and the log.
@@ -35,13 +35,13 @@ func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round
 	tierConfig := w.replica.TierConfig()
 	stable := log.LastStable() // It is read before the high watermark, so the markers of its transactions are below that.
 	appendedBytes := log.AppendedBytes()
-	highWatermark, err := w.beginTurn(log, round)
+	highWatermark, err := w.readHighWatermark()
 	if err != nil {
 		return err
 	}
 
 	isRetentionDue := time.Now().After(w.result.retentionDueAt)
-	isRoundWaiting := w.result.completedRound != round
+	isRoundWaiting := !w.result.completed.covers(wanted)
 	// A quiet partition normally uploads its active segment in the next round. If local.retention.ms is shorter than the time between
 	// rounds, it must upload sooner.
 	hasShortLocalAge := tierConfig.LocalAge >= 0 && tierConfig.LocalAge < a.interval()
@@ -58,9 +58,7 @@ func (w *chainWriter) advanceTier(ctx context.Context, log *commitlog.Log, round
 		}
 	}
 	w.correctBacklog(appendedBytes, highWatermark)
-	if w.chain.End >= int64(w.goal.end) {
-		w.result.completedRound = round
-	}
+	w.result.completeIfReached(wanted)
 
 	if !isRetentionDue {
 		return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -71,13 +73,17 @@ type upload struct {
 	writer *chainWriter
 	// lastTurn is a copy of writer.result from the end of the last turn.
 	lastTurn turnResult
-	// requested is the last request of a round, or the zero value if there was none.
+	// requested combines the requests of all rounds. It is the zero value if there was none.
 	requested roundRequest
-	retry     uploadRetry
+	// content is the partition's protocol.ReadPositionsResponsePartition.Content, once that is known to be more than ContentUnknown.
+	content int8
+	retry   uploadRetry
 
 	// isScheduled is set while a turn is queued or running. It ensures that only one goroutine at a time uses the writer.
 	isScheduled bool
-	upkeep      upkeepState
+	// isUrgent puts the partition's turns before those of the others, because a client's deletion waits for the upload.
+	isUrgent bool
+	upkeep   upkeepState
 	// scannedBytes is commitlog.Log.AppendedBytes at the last scan, if wasScanned is set. The pacer needs the rate of appends.
 	scannedBytes int64
 	wasScanned   bool
@@ -85,12 +91,25 @@ type upload struct {
 
 // A roundRequest is the controller's request to upload a partition for a round.
 type roundRequest struct {
-	// round is the round's random ID, which is never 0.
-	round int64
-	// metadataIndex is the index of the controller's metadata when it sent the request.
-	metadataIndex int64
-	receivedAt    time.Time
+	goal       goal
+	receivedAt time.Time
 }
+
+// A goal is what a round needs of a partition. Every chain has reached the zero value.
+type goal struct {
+	// metadataIndex is the index of the metadata log at the round's cut. The leader must have compared its chain with that metadata.
+	metadataIndex int64
+	// start and end are the partition's offsets at the cut. The chain must have followed the log's start, and must reach the end.
+	start, end int64
+}
+
+// merge returns the goal that satisfies both. The final round of a deleted topic can run beside an ordinary round.
+func (g goal) merge(other goal) goal {
+	return goal{max(g.metadataIndex, other.metadataIndex), max(g.start, other.start), max(g.end, other.end)}
+}
+
+// covers reports whether a position that has reached g has also reached the other goal.
+func (g goal) covers(other goal) bool { return g.merge(other) == g }
 
 // An uploadRetry has the failures of a partition's recent turns. The zero value means that the last turn succeeded.
 type uploadRetry struct {
@@ -110,12 +129,6 @@ func (r *uploadRetry) recordFailure(err error) {
 	r.notBefore = time.Now().Add(r.backoff)
 }
 
-// recordPostponement records a turn that neither failed nor succeeded, because it only waited for transactions. The next turn may run
-// at once, but a further failure continues the earlier series.
-func (r *uploadRetry) recordPostponement() {
-	*r = uploadRetry{failingSince: r.failingSince, backoff: r.backoff}
-}
-
 // endBackoff allows a turn at once. It keeps failingSince, because nothing has succeeded yet.
 func (r *uploadRetry) endBackoff() { *r = uploadRetry{failingSince: r.failingSince} }
 
@@ -133,6 +146,9 @@ func (r *uploadRetry) allowsTurn() bool { return time.Now().After(r.notBefore) }
 func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	a := u.archiver
 	req := request.(*protocol.UploadPartitionsRequest)
+	if len(req.Positions) != len(req.Partitions) {
+		return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "the controller runs an earlier build than this broker")
+	}
 	if a.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
 		return nil, errMetadataBehind
 	}
@@ -149,8 +165,8 @@ func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, reques
 	defer cancel()
 	_ = rpc.Retry(ctx, func() (retry bool, _ error) { // A timeout is not an error, because the response shows what is incomplete.
 		resp.Partitions = resp.Partitions[:0]
-		for _, id := range req.Partitions {
-			result := u.request(id, roundRequest{round: req.Round, metadataIndex: req.MetadataOffset, receivedAt: time.Now()})
+		for i, id := range req.Partitions {
+			result := u.request(id, req.Round, req.MetadataOffset, req.Positions[i])
 			resp.Partitions = append(resp.Partitions, result)
 			retry = retry || !result.IsComplete
 		}
@@ -163,27 +179,51 @@ func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, reques
 	return resp, nil
 }
 
-// request schedules a turn for a partition that has not reached the round's goal, and returns the partition's state.
-func (u *uploader) request(id partitionID, requested roundRequest) protocol.UploadPartitionsResponsePartition {
+// request schedules a turn for a partition that has not reached the position of a round's cut, and returns the partition's state.
+func (u *uploader) request(id partitionID, round, metadataIndex int64, at protocol.UploadPartitionsRequestPosition,
+) protocol.UploadPartitionsResponsePartition {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	p, err := u.findOrCreateLocked(id)
 	if err != nil {
 		return newFailedResponse(err.Error())
 	}
+	log := p.writer.replica.Log()
+	if log == nil {
+		return newFailedResponse(errReplicaOffline.Error())
+	}
+	if hasDiverged(log, at) {
+		return protocol.UploadPartitionsResponsePartition{LeaderEpoch: int32(record.NoLeaderEpoch), HasDiverged: true}
+	}
 
-	if p.requested.round != requested.round { // Each round gets a fresh attempt, so that it does not report an outdated error.
+	wanted := goal{metadataIndex: metadataIndex, start: at.Start, end: at.End}
+	if !p.requested.goal.covers(wanted) { // Each round gets a fresh attempt, so that it does not report an outdated error.
 		p.retry.endBackoff()
 	}
-	p.requested = requested
-	isComplete := p.lastTurn.completedRound == requested.round
+	p.requested = roundRequest{goal: p.requested.goal.merge(wanted), receivedAt: time.Now()}
+	position := p.lastTurn.reached
+	isComplete := p.lastTurn.completed.covers(wanted)
+	if isComplete {
+		p.unpin(round)
+	} else {
+		position = p.lastTurn.restorable
+		p.keepPinned(round)
+	}
 	if !isComplete && p.retry.allowsTurn() {
 		u.scheduleLocked(p)
 	}
 	return protocol.UploadPartitionsResponsePartition{
-		LeaderEpoch: int32(p.writer.epoch), Chain: protocol.UploadPartitionsResponseChain(p.lastTurn.restorable.Record()),
-		IsComplete: isComplete, Problem: describeError(p.retry.err),
+		LeaderEpoch: int32(p.writer.epoch), Chain: protocol.UploadPartitionsResponseChain(position.Record()),
+		IsComplete: isComplete, Problem: describeError(p.retry.err), CompactedTo: int64(p.lastTurn.compactedTo),
 	}
+}
+
+// hasDiverged reports whether a leader's log has lost the records before a position, which only an unclean election causes.
+func hasDiverged(log *commitlog.Log, at protocol.UploadPartitionsRequestPosition) bool {
+	// The epoch is read before the start, because the log forgets the epochs below its start.
+	lastEpoch := log.EpochFor(record.Offset(at.End - 1))
+	hasOtherRecord := int64(log.Start()) < at.End && at.Start < at.End && int32(lastEpoch) != at.LastEpoch
+	return int64(log.End()) < at.End || hasOtherRecord
 }
 
 // newFailedResponse returns the state of a partition without a position. The controller commits nothing for it.
@@ -227,8 +267,33 @@ func (u *uploader) scheduleLocked(p *upload) {
 	}
 	p.isScheduled = true
 	p.writer.replica.IsUploading.Store(true) // The cleaner then keeps tombstones, whose removal would force a new chain.
-	u.queue = append(u.queue, p)
+	if p.isUrgent {
+		u.queue = slices.Insert(u.queue, 0, p)
+	} else {
+		u.queue = append(u.queue, p)
+	}
 	u.queued.Notify()
+}
+
+// hurryLocked puts a partition's turns first, until its pin is released.
+func (u *uploader) hurryLocked(p *upload) {
+	if i := slices.Index(u.queue, p); i >= 0 && !p.isUrgent {
+		u.queue = slices.Insert(slices.Delete(u.queue, i, i+1), 0, p)
+	}
+	p.isUrgent = true
+}
+
+// dequeue returns the upload whose turn is next, or nil.
+func (u *uploader) dequeue() *upload {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if len(u.queue) == 0 {
+		return nil
+	}
+	p := u.queue[0]
+	u.queue[0] = nil
+	u.queue = u.queue[1:]
+	return p
 }
 
 // dispatch runs the queued turns, up to maxTransfers at once, until ctx ends.
@@ -236,17 +301,15 @@ func (u *uploader) dispatch(ctx context.Context) {
 	var workers errgroup.Group
 	workers.SetLimit(maxTransfers)
 	for ctx.Err() == nil {
-		u.mu.Lock()
-		due := u.queue
-		u.queue = nil
-		u.mu.Unlock()
-		for _, p := range due {
-			workers.Go(func() error {
-				u.takeTurn(ctx, p)
-				return nil
-			})
+		p := u.dequeue()
+		if p == nil {
+			u.queued.Wait(ctx, forever)
+			continue
 		}
-		u.queued.Wait(ctx, forever)
+		workers.Go(func() error {
+			u.takeTurn(ctx, p)
+			return nil
+		})
 	}
 	_ = workers.Wait() // The workers store their errors in upload.retry.
 }
@@ -256,21 +319,18 @@ func (u *uploader) takeTurn(ctx context.Context, p *upload) {
 	u.mu.Lock()
 	requested := p.requested
 	u.mu.Unlock()
-	err := p.writer.advance(ctx, requested)
+	err := p.writer.advance(ctx, requested.goal)
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	hasAdvanced := p.writer.result.restorable.End > p.lastTurn.restorable.End
 	p.lastTurn = p.writer.result
 	p.isScheduled = false
-	switch {
-	case errors.Is(err, errTransactionsOpen): // The round keeps requesting the partition, which schedules the next turn.
-		p.retry.recordPostponement()
-	case err != nil:
+	if err != nil {
 		p.retry.recordFailure(err)
-	default:
+	} else {
 		p.retry = uploadRetry{}
-		isRoundWaiting := p.lastTurn.completedRound != p.requested.round
+		isRoundWaiting := !p.lastTurn.completed.covers(p.requested.goal)
 		// A tiered partition that has made no progress waits for the next scan, so that it cannot spin.
 		hasMoreToTier := hasAdvanced && p.needsTierTurn(u.archiver.Store.Image())
 		if isRoundWaiting || p.hasFullObject() || hasMoreToTier {

@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // DeleteRecords (key 21, KIP-107)
@@ -17,6 +18,8 @@ import (
 //   - Responds when the new start offset is on disk (Kafka writes it within a minute) and all live replicas have it,
 //     so that neither a crash nor a failover restores deleted records. The response has the low watermark, the
 //     smallest log start offset among those replicas.
+//   - If a checkpoint of the backup is about to upload the records, it first waits for that, for half of timeout.ms and 5 seconds
+//     at most.
 //   - After timeout.ms it returns REQUEST_TIMED_OUT with the current low watermark. The replicas still delete the
 //     records when they learn the new offset.
 //   - Errors: OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only or mirrored topic,
@@ -26,6 +29,7 @@ import (
 func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 	m *protocol.DeleteRecordsRequest,
 ) *protocol.DeleteRecordsResponse {
+	b.awaitUploadsBeforeDeletion(ctx, rq, m)
 	resp := &protocol.DeleteRecordsResponse{}
 	var pending []deletion
 	for i := range m.Topics {
@@ -50,6 +54,23 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 	}
 	b.finishDeletions(ctx, pending, rq.deadline(m.TimeoutMs))
 	return resp
+}
+
+// awaitUploadsBeforeDeletion waits for the backup of those partitions that the client may delete from, and that a checkpoint has pinned.
+func (b *Broker) awaitUploadsBeforeDeletion(ctx context.Context, rq *Request, m *protocol.DeleteRecordsRequest) {
+	var pinned []*replica.Partition
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)
+			if err == nil && part.Pin().IsActive() && rq.hasPermission(toDeleteTopic, t.Name) {
+				pinned = append(pinned, part)
+			}
+		}
+	}
+	if len(pinned) > 0 {
+		tenant.EndTurn(ctx)
+		b.AwaitUploads(ctx, pinned, rq.deadline(m.TimeoutMs/2))
+	}
 }
 
 // deletion is a partition whose log start offset was advanced.

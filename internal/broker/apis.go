@@ -181,7 +181,7 @@ func table() []api {
 		serve((*Broker).describeQuorum, requires(toDescribeCluster)).
 			unlimited(smallResults).
 			unaudited(readOnly),
-		serve((*Broker).updateFeatures, requires(toAlterCluster)).
+		serve((*Broker).updateFeatures, requires(toAlterCluster, toDescribeCluster, toDescribeTopic, toDeleteInCluster, toDeleteTopic)).
 			limitedByController().
 			auditOrLog((*Broker).logFeatureUpdates),
 		serve((*Broker).describeCluster,

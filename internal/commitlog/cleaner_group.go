@@ -54,7 +54,7 @@ func (j *cleanJob) cleanGroup(group []cleanSource, s *cleanFilter) (err error) {
 	for i, src := range group {
 		old[i] = src.seg
 	}
-	if s.purgedTo > 0 && j.isBeingCopied() {
+	if s.purgedTo > 0 && !j.mayPurge() {
 		return errSegmentsChanged // the copy began during this pass; the next pass purges nothing
 	}
 	r := replacement{log: j.log, old: old, writers: o.writers, filter: s}

@@ -106,7 +106,7 @@ func (j *cleanJob) pass(p *cleanableRange) error {
 	if err := j.log.logDir().checkpointer.writeNow(recoveryPoints); err != nil {
 		return err
 	}
-	s := &cleanFilter{cleanJob: j, keys: keys, txns: newCleanTxns(aborted), mayPurge: !j.isBeingCopied()}
+	s := &cleanFilter{cleanJob: j, keys: keys, txns: newCleanTxns(aborted), mayPurge: j.mayPurge()}
 	s.keepRecord = s.keep
 	for len(sources) > 0 {
 		n := j.groupSize(sources)

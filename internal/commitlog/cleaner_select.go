@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -54,13 +55,16 @@ func (p *cleanableRange) trimUnsynced() bool {
 }
 
 // findDirtyPart returns the cleanable range. It ends at a segment boundary below the active segment, the high watermark, the
-// last stable offset, and the first segment with a record newer than min.compaction.lag.ms. The range is empty for
+// last stable offset, CleanerLimits.Below, and the first segment with a record newer than min.compaction.lag.ms. The range is empty for
 // an unclaimed log, and for a tiered one, where a purged tombstone would revive an evicted record.
 func (l *Log) findDirtyPart() (cleanableRange, error) {
 	if _, isTiered := l.loadTier(); isTiered || !l.claimed.Load() {
 		return cleanableRange{}, nil
 	}
 	p, cfg := l.stableDirtyPart()
+	// The limit is read after the last stable offset. If the owner sets a limit in between, the range is then below that limit too.
+	below := l.cleanerLimits().Below
+	p.sources = slices.DeleteFunc(p.sources, func(s cleanSource) bool { return s.next > below })
 	now := l.env.nowMs()
 	dirty := 0
 	for dirty < len(p.sources) && p.sources[dirty].next <= p.from {

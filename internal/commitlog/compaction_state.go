@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"path/filepath"
 
 	"github.com/travisjeffery/jocko/internal/record"
@@ -88,19 +89,41 @@ func (o *logLoader) loadCompaction() error {
 	return nil
 }
 
-// isBeingCopied reports whether another replica or log directory is catching up with the log. Purging a
-// tombstone or marker that it has not reached would invalidate its copy.
-func (j *cleanJob) isBeingCopied() bool {
+// CleanerLimits is what the owner of a log requires of the cleaner, beyond the log's config.
+type CleanerLimits struct {
+	// Below is the offset below which the cleaner may look for the latest value of a key.
+	Below record.Offset
+	// KeepsTombstones keeps the expired tombstones and markers, because a copy of the log may not have reached them yet.
+	KeepsTombstones bool
+	// RestoredMs is when the log was restored from a backup, in Unix ms, or 0. Its tombstones and markers may have expired long before.
+	// They stay for delete.retention.ms after that time, so that a consumer that has read a value also reaches the value's tombstone.
+	RestoredMs int64
+}
+
+func (l *Log) cleanerLimits() CleanerLimits {
+	l.mu.Lock()
+	limit := l.watch.owner.LimitCleaner
+	l.mu.Unlock()
+	if limit == nil {
+		return CleanerLimits{Below: math.MaxInt64}
+	}
+	return limit()
+}
+
+// mayPurge reports whether the job may remove expired tombstones and markers. It must not while another log directory is catching up
+// with the log, because purging one that the copy has not reached would invalidate the copy. CleanerLimits has the other reasons.
+func (j *cleanJob) mayPurge() bool {
 	l := j.log
 	d := j.c.dirs
 	d.mu.RLock()
 	m := d.moves[l.tp]
 	d.mu.RUnlock()
 	l.mu.Lock()
-	moving := m != nil && m.to != l.dir
-	catchingUp := l.watch.owner.CatchingUp
+	isMoving := m != nil && m.to != l.dir
 	l.mu.Unlock()
-	return moving || catchingUp != nil && catchingUp()
+	limits := l.cleanerLimits()
+	isRecentlyRestored := limits.RestoredMs > 0 && j.now-limits.RestoredMs < j.cfg.DeleteRetention.Milliseconds()
+	return !isMoving && !limits.KeepsTombstones && !isRecentlyRestored
 }
 
 // recordRemovalsFlushLocked extends the compaction state before a cleaned group of segments is swapped in.

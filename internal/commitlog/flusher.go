@@ -309,8 +309,8 @@ func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 type Owner struct {
 	Flushed  func(record.Offset) // the flushed offset advanced
 	Retained func()              // retention advanced the log start offset
-	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
-	CatchingUp func() bool
+	// LimitCleaner returns what the cleaner must leave alone at present. It must not block.
+	LimitCleaner func() CleanerLimits
 	// Tier returns what tiered storage has of the log, if that is tiered. It must not block.
 	Tier func() (_ Tier, isTiered bool)
 }

@@ -102,6 +102,9 @@ type Controller struct {
 
 	// ChangeBackup serves an UpdateFeatures with a change to the backup. It must be set before the first request.
 	ChangeBackup func(context.Context, *protocol.UpdateFeaturesRequest) (protocol.Message, error)
+	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and must return before its
+	// context ends. It returns false if the backup may lack their last records.
+	BeforeDeletion func(context.Context, []metadata.TopicID) (isSaved bool)
 	// UncleanElections counts the unclean leader elections that this node has proposed.
 	UncleanElections atomic.Int64
 	// CrashElections counts those after a crash of all in-sync replicas instead, which lose nothing unless the machines
@@ -240,7 +243,6 @@ func submitTo[R any](ctx context.Context, t *activeController, queue chan<- *ope
 // Register registers the controller's RPC handlers.
 func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideCreateTopics)
-	handle(c, h, c.decideDeleteTopics)
 	handle(c, h, c.decideCreatePartitions)
 	handle(c, h, c.decideAlterConfigs)
 	handle(c, h, c.decideIncrementalAlterConfigs)
@@ -255,6 +257,7 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideAssignReplicasToDirs)
 	handle(c, h, alterPartitions)
 	handle(c, h, alterClientQuotas)
+	h.Handle(protocol.DeleteTopics, c.handleDeleteTopics)
 	h.Handle(protocol.AlterPartitionReassignments, c.handleAlterReassignments)
 	h.Handle(protocol.ListPartitionReassignments, c.handleListReassignments)
 	h.Handle(protocol.UpdateFeatures, c.handleUpdateFeatures)

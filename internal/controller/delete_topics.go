@@ -41,6 +41,43 @@ func topicsToDelete(m *protocol.DeleteTopicsRequest) []protocol.DeleteTopicsRequ
 	return topics
 }
 
+// handleDeleteTopics lets the backup save the topics that the request will delete, and then deletes them.
+func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+	if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
+		return nil, err
+	}
+	m := request.(*protocol.DeleteTopicsRequest)
+	isSaved := c.backUpBeforeDeletion(ctx, m)
+	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		records, resp := c.decideDeleteTopics(img, m)
+		for i := range resp.Responses {
+			if r := &resp.Responses[i]; !isSaved && r.ErrorCode == 0 {
+				r.ErrorMessage = new(unsavedWarning)
+			}
+		}
+		return records, resp
+	})
+}
+
+// unsavedWarning accompanies a successful deletion. Kafka's clients ignore the message of a success. It does not give the cause, which
+// may name the bucket, and which the controller has logged.
+const unsavedWarning = "The topic's last records could not be backed up: see the log of the active controller."
+
+// backUpBeforeDeletion calls Controller.BeforeDeletion with the topics that a request would delete now.
+func (c *Controller) backUpBeforeDeletion(ctx context.Context, m *protocol.DeleteTopicsRequest) (isSaved bool) {
+	if c.BeforeDeletion == nil {
+		return true
+	}
+	records, _ := c.decideDeleteTopics(c.Log.Image(), m)
+	var topics []metadata.TopicID
+	for _, r := range records {
+		topics = append(topics, r.(*protocol.RemoveTopicRecord).TopicId)
+	}
+	ctx, cancel := withTimeoutMs(ctx, m.TimeoutMs)
+	defer cancel()
+	return c.BeforeDeletion(ctx, topics)
+}
+
 // decideDeleteTopics enforces this node's delete.topic.enable, because Kafka reads that key on the controller.
 func (c *Controller) decideDeleteTopics(img *metadata.Image,
 	m *protocol.DeleteTopicsRequest,

@@ -21,6 +21,7 @@ func (n *Node) newArchiver(remote *remotelog.Reader) *archiver.Archiver {
 	})
 	a.Register(n.transport)
 	n.controller.ChangeBackup = a.Change
+	n.controller.BeforeDeletion = a.BeforeDeletion
 	n.metrics.Collect(a.Collect)
 	return a
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -39,6 +40,7 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 		WriteMarkers:  txn.NewMarkerClient(n.store, n.transport).Write,
 		Metrics:       n.metrics, Now: n.env.Now, Logger: n.env.Logger,
 	})
+	n.transport.Handle(protocol.HoldCommits, c.HandleHoldCommits)
 	n.registerLoadMetrics("transaction", c.Runtime)
 	return c
 }

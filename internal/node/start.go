@@ -236,7 +236,7 @@ func (n *Node) build(comps *components) {
 		MaxSessionBytes: n.sessionMemory(), MaxRequestMemory: bufferSize(n.env.Memory, 8, config.RequestMemoryMaxBytes, n.static),
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history, Registry: n.registry,
-		Authorizer: n.authorizer, FaultRules: n.env.Faults, DescribeBackup: n.archiver.Describe,
+		Authorizer: n.authorizer, FaultRules: n.env.Faults, DescribeBackup: n.archiver.Describe, AwaitUploads: n.archiver.AwaitUploads,
 		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,

@@ -5,13 +5,15 @@ package protocol
 // UploadPartitionsRequest is the request of API key 216, versions 0, flexible 0+.
 // Before a checkpoint, the active controller has each leader upload to the bucket. It repeats the request until that is done.
 type UploadPartitionsRequest struct {
-	// The broker first applies the metadata log up to this entry.
+	// The index of the metadata log at which the round has read the positions. The broker first applies the log up to this entry.
 	MetadataOffset int64 // v0+
-	// The random ID of the round. A partition's goal is its high watermark at the first request of a round.
+	// The random ID of the round.
 	Round int64 // v0+
 	// The key of the newest checkpoint, which the broker must find in its bucket.
 	CheckpointKey string                             // v0+
 	Partitions    []UploadPartitionsRequestPartition // v0+
+	// The position that the round has read for each of Partitions. The upload must reach its End.
+	Positions []UploadPartitionsRequestPosition // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -52,7 +54,19 @@ func (m *UploadPartitionsRequest) encode(e *Encoder, version int16) {
 	for i := range m.Partitions {
 		m.Partitions[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Positions) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Positions) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Positions), false)
+		for i := range m.Positions {
+			m.Positions[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *UploadPartitionsRequest) decode(d *Decoder, version int16) {
@@ -60,7 +74,17 @@ func (m *UploadPartitionsRequest) decode(d *Decoder, version int16) {
 	m.Round = d.Int64()
 	m.CheckpointKey = d.string(true, m.CheckpointKey)
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 21), version)
-	d.skipTags()
+	m.Positions = m.Positions[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Positions = decodeStructs(d, m.Positions, d.arrayLen(true, false, 21), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UploadPartitionsRequestPartition is part of UploadPartitionsRequest.
@@ -83,6 +107,33 @@ func (m *UploadPartitionsRequestPartition) encode(e *Encoder, _ int16) {
 func (m *UploadPartitionsRequestPartition) decode(d *Decoder, _ int16) {
 	m.TopicId = d.UUID()
 	m.Partition = d.Int32()
+	d.skipTags()
+}
+
+// UploadPartitionsRequestPosition is part of UploadPartitionsRequest.
+type UploadPartitionsRequestPosition struct {
+	Start int64 // v0+
+	End   int64 // v0+
+	// The leader epoch of the offset before End.
+	LastEpoch int32 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *UploadPartitionsRequestPosition) Default() {
+	*m = UploadPartitionsRequestPosition{}
+}
+
+func (m *UploadPartitionsRequestPosition) encode(e *Encoder, _ int16) {
+	e.Int64(m.Start)
+	e.Int64(m.End)
+	e.Int32(m.LastEpoch)
+	e.UVarint(0)
+}
+
+func (m *UploadPartitionsRequestPosition) decode(d *Decoder, _ int16) {
+	m.Start = d.Int64()
+	m.End = d.Int64()
+	m.LastEpoch = d.Int32()
 	d.skipTags()
 }
 
@@ -154,12 +205,16 @@ func (m *UploadPartitionsResponse) decode(d *Decoder, version int16) {
 type UploadPartitionsResponsePartition struct {
 	// The epoch in which the broker leads the partition, or -1 if it does not lead.
 	LeaderEpoch int32 // v0+
-	// The newest position that can be restored. See archive.Chain.
+	// The first position that has reached the round's goal or, until then, the newest position that can be restored. See archive.Chain.
 	Chain UploadPartitionsResponseChain // v0+
 	// Chain has reached the goal of the round.
 	IsComplete bool // v0+
 	// The error of the last attempt to upload. It is empty if that attempt succeeded.
 	Problem string // v0+
+	// The highest offset up to which the log was compacted when a compacted range was uploaded.
+	CompactedTo int64 // v0+, tag 0
+	// The log no longer has the requested position, because an unclean election has replaced its records.
+	HasDiverged bool // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -172,7 +227,24 @@ func (m *UploadPartitionsResponsePartition) encode(e *Encoder, version int16) {
 	m.Chain.encode(e, version)
 	e.Bool(m.IsComplete)
 	e.string(true, m.Problem)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.CompactedTo != 0 {
+		tags++
+	}
+	if m.HasDiverged {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.CompactedTo != 0 {
+		at := e.beginTag(0)
+		e.Int64(m.CompactedTo)
+		e.endTag(at)
+	}
+	if m.HasDiverged {
+		at := e.beginTag(1)
+		e.Bool(m.HasDiverged)
+		e.endTag(at)
+	}
 }
 
 func (m *UploadPartitionsResponsePartition) decode(d *Decoder, version int16) {
@@ -180,7 +252,20 @@ func (m *UploadPartitionsResponsePartition) decode(d *Decoder, version int16) {
 	m.Chain.decode(d, version)
 	m.IsComplete = d.Bool()
 	m.Problem = d.string(true, m.Problem)
-	d.skipTags()
+	m.CompactedTo = 0
+	m.HasDiverged = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.CompactedTo = d.Int64()
+		case tag == 1:
+			m.HasDiverged = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UploadPartitionsResponseChain is part of UploadPartitionsResponse.

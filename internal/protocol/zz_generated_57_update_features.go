@@ -162,6 +162,8 @@ type UpdateFeaturesRequestBackupChange struct {
 	AcceptLoss bool // v0+
 	// Restore although the estimated size exceeds the free space.
 	IgnoreSpace bool // v0+
+	// An existing topic is backed up and deleted, and is no blocker. This needs DELETE on the existing topic.
+	Replace bool // v0+, tag 0
 }
 
 // The values of UpdateFeaturesRequestBackupChange.Action.
@@ -176,6 +178,10 @@ const (
 	BackupReset int8 = 4
 	// Gives up the evicted records of Topics that the bucket lacks, so that consumers move past their offsets.
 	BackupAcceptLoss int8 = 5
+	// Applies a lower backup.retention.ms now, instead of a day after the change.
+	BackupExpire int8 = 6
+	// Changes nothing, and returns the checkpoints and the deleted topics. It needs only DESCRIBE on the cluster.
+	BackupList int8 = 7
 )
 
 // Default sets every field to Kafka's default.
@@ -196,7 +202,16 @@ func (m *UpdateFeaturesRequestBackupChange) encode(e *Encoder, _ int16) {
 	e.Bool(m.OriginalRetention)
 	e.Bool(m.AcceptLoss)
 	e.Bool(m.IgnoreSpace)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.Replace {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.Replace {
+		at := e.beginTag(0)
+		e.Bool(m.Replace)
+		e.endTag(at)
+	}
 }
 
 func (m *UpdateFeaturesRequestBackupChange) decode(d *Decoder, _ int16) {
@@ -211,7 +226,17 @@ func (m *UpdateFeaturesRequestBackupChange) decode(d *Decoder, _ int16) {
 	m.OriginalRetention = d.Bool()
 	m.AcceptLoss = d.Bool()
 	m.IgnoreSpace = d.Bool()
-	d.skipTags()
+	m.Replace = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Replace = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UpdateFeaturesResponse is the response of API key 57, versions 0-2, flexible 0+.
@@ -353,6 +378,14 @@ type UpdateFeaturesResponseBackupResult struct {
 	Topics     []UpdateFeaturesResponseRestoredTopic // v0+
 	AclCount   int32                                 // v0+
 	QuotaCount int32                                 // v0+
+	// The ACLs that a restore creates.
+	Acls []string // v0+, tag 0
+	// The groups that have members, and must be stopped before the restore.
+	RunningGroups []string // v0+, tag 1
+	// The Kafka Streams applications that must delete their local state.
+	StreamsApplications []string // v0+, tag 2
+	// All checkpoints for BackupList, newest first, or those that expire for BackupExpire, oldest first.
+	Checkpoints []UpdateFeaturesResponseListedCheckpoint // v0+, tag 3
 }
 
 // Default sets every field to Kafka's default.
@@ -374,7 +407,46 @@ func (m *UpdateFeaturesResponseBackupResult) encode(e *Encoder, version int16) {
 	}
 	e.Int32(m.AclCount)
 	e.Int32(m.QuotaCount)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Acls) > 0 {
+		tags++
+	}
+	if len(m.RunningGroups) > 0 {
+		tags++
+	}
+	if len(m.StreamsApplications) > 0 {
+		tags++
+	}
+	if len(m.Checkpoints) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Acls) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Acls), false)
+		e.strings(true, m.Acls)
+		e.endTag(at)
+	}
+	if len(m.RunningGroups) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.RunningGroups), false)
+		e.strings(true, m.RunningGroups)
+		e.endTag(at)
+	}
+	if len(m.StreamsApplications) > 0 {
+		at := e.beginTag(2)
+		e.arrayLen(true, len(m.StreamsApplications), false)
+		e.strings(true, m.StreamsApplications)
+		e.endTag(at)
+	}
+	if len(m.Checkpoints) > 0 {
+		at := e.beginTag(3)
+		e.arrayLen(true, len(m.Checkpoints), false)
+		for i := range m.Checkpoints {
+			m.Checkpoints[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *UpdateFeaturesResponseBackupResult) decode(d *Decoder, version int16) {
@@ -386,14 +458,33 @@ func (m *UpdateFeaturesResponseBackupResult) decode(d *Decoder, version int16) {
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 45), version)
 	m.AclCount = d.Int32()
 	m.QuotaCount = d.Int32()
-	d.skipTags()
+	m.Acls = m.Acls[:0]
+	m.RunningGroups = m.RunningGroups[:0]
+	m.StreamsApplications = m.StreamsApplications[:0]
+	m.Checkpoints = m.Checkpoints[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Acls = d.strings(true, m.Acls, d.arrayLen(true, false, 1))
+		case tag == 1:
+			m.RunningGroups = d.strings(true, m.RunningGroups, d.arrayLen(true, false, 1))
+		case tag == 2:
+			m.StreamsApplications = d.strings(true, m.StreamsApplications, d.arrayLen(true, false, 1))
+		case tag == 3:
+			m.Checkpoints = decodeStructs(d, m.Checkpoints, d.arrayLen(true, false, 18), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // UpdateFeaturesResponseRestoredTopic is part of UpdateFeaturesResponse.
 type UpdateFeaturesResponseRestoredTopic struct {
 	Name       string // v0+
 	SourceName string // v0+
-	// new, resumed, restored (by an earlier request), skipped (it exists) or canceled.
+	// new, resumed, restored (by an earlier request), skipped (it exists), canceled or, in a listing, deleted.
 	State      string // v0+
 	Checkpoint int64  // v0+
 	// The backup has all records from before this time. 0 if it never had all.
@@ -405,6 +496,15 @@ type UpdateFeaturesResponseRestoredTopic struct {
 	GroupCount int32 // v0+
 	// The original retention limits that the topic does not get, as name=value.
 	Retention []string // v0+
+	// The ID that the topic has in the backup.
+	SourceId UUID // v0+, tag 0
+	// The topic is from its final checkpoint, which was written just before its deletion, and after the ordinary checkpoint Checkpoint.
+	IsFinal bool // v0+, tag 1
+	// Why the topic may lack records, or may be from another moment than the other topics. Empty if the topic is exact.
+	Inexact string // v0+, tag 2
+	// The ID and the size of the existing topic that the restore deletes, or zero.
+	ReplacedId      UUID  // v0+, tag 3
+	ReplacedOffsets int64 // v0+, tag 4
 }
 
 // Default sets every field to Kafka's default.
@@ -424,7 +524,48 @@ func (m *UpdateFeaturesResponseRestoredTopic) encode(e *Encoder, _ int16) {
 	e.Int32(m.GroupCount)
 	e.arrayLen(true, len(m.Retention), false)
 	e.strings(true, m.Retention)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.SourceId != (UUID{}) {
+		tags++
+	}
+	if m.IsFinal {
+		tags++
+	}
+	if m.Inexact != "" {
+		tags++
+	}
+	if m.ReplacedId != (UUID{}) {
+		tags++
+	}
+	if m.ReplacedOffsets != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.SourceId != (UUID{}) {
+		at := e.beginTag(0)
+		e.UUID(m.SourceId)
+		e.endTag(at)
+	}
+	if m.IsFinal {
+		at := e.beginTag(1)
+		e.Bool(m.IsFinal)
+		e.endTag(at)
+	}
+	if m.Inexact != "" {
+		at := e.beginTag(2)
+		e.string(true, m.Inexact)
+		e.endTag(at)
+	}
+	if m.ReplacedId != (UUID{}) {
+		at := e.beginTag(3)
+		e.UUID(m.ReplacedId)
+		e.endTag(at)
+	}
+	if m.ReplacedOffsets != 0 {
+		at := e.beginTag(4)
+		e.Int64(m.ReplacedOffsets)
+		e.endTag(at)
+	}
 }
 
 func (m *UpdateFeaturesResponseRestoredTopic) decode(d *Decoder, _ int16) {
@@ -438,5 +579,53 @@ func (m *UpdateFeaturesResponseRestoredTopic) decode(d *Decoder, _ int16) {
 	m.Bytes = d.Int64()
 	m.GroupCount = d.Int32()
 	m.Retention = d.strings(true, m.Retention, d.arrayLen(true, false, 1))
+	m.SourceId = UUID{}
+	m.IsFinal = false
+	m.Inexact = ""
+	m.ReplacedId = UUID{}
+	m.ReplacedOffsets = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.SourceId = d.UUID()
+		case tag == 1:
+			m.IsFinal = d.Bool()
+		case tag == 2:
+			m.Inexact = d.string(true, m.Inexact)
+		case tag == 3:
+			m.ReplacedId = d.UUID()
+		case tag == 4:
+			m.ReplacedOffsets = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
+}
+
+// UpdateFeaturesResponseListedCheckpoint is part of UpdateFeaturesResponse.
+type UpdateFeaturesResponseListedCheckpoint struct {
+	Number    int64 // v0+
+	TimeMs    int64 // v0+
+	IsInexact bool  // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *UpdateFeaturesResponseListedCheckpoint) Default() {
+	*m = UpdateFeaturesResponseListedCheckpoint{}
+}
+
+func (m *UpdateFeaturesResponseListedCheckpoint) encode(e *Encoder, _ int16) {
+	e.Int64(m.Number)
+	e.Int64(m.TimeMs)
+	e.Bool(m.IsInexact)
+	e.UVarint(0)
+}
+
+func (m *UpdateFeaturesResponseListedCheckpoint) decode(d *Decoder, _ int16) {
+	m.Number = d.Int64()
+	m.TimeMs = d.Int64()
+	m.IsInexact = d.Bool()
 	d.skipTags()
 }

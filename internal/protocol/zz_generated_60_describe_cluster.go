@@ -890,6 +890,11 @@ type DescribeClusterResponseBackupStatus struct {
 	TopicsCompleteMs []int64 // v0+
 	// The topics that are being restored, and those of BackupTopics that have been.
 	Restores []DescribeClusterResponseRestoreStatus // v0+
+	// After backup.retention.ms was lowered, checkpoints are still kept for GraceRetentionMs until GraceUntilMs. Both are 0 otherwise.
+	GraceRetentionMs int64 // v0+, tag 0
+	GraceUntilMs     int64 // v0+, tag 1
+	// Those of BackupTopics that are being backed up, and so get a final checkpoint before their deletion.
+	IncludedTopics []string // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -917,7 +922,33 @@ func (m *DescribeClusterResponseBackupStatus) encode(e *Encoder, version int16) 
 	for i := range m.Restores {
 		m.Restores[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.GraceRetentionMs != 0 {
+		tags++
+	}
+	if m.GraceUntilMs != 0 {
+		tags++
+	}
+	if len(m.IncludedTopics) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.GraceRetentionMs != 0 {
+		at := e.beginTag(0)
+		e.Int64(m.GraceRetentionMs)
+		e.endTag(at)
+	}
+	if m.GraceUntilMs != 0 {
+		at := e.beginTag(1)
+		e.Int64(m.GraceUntilMs)
+		e.endTag(at)
+	}
+	if len(m.IncludedTopics) > 0 {
+		at := e.beginTag(2)
+		e.arrayLen(true, len(m.IncludedTopics), false)
+		e.strings(true, m.IncludedTopics)
+		e.endTag(at)
+	}
 }
 
 func (m *DescribeClusterResponseBackupStatus) decode(d *Decoder, version int16) {
@@ -936,7 +967,23 @@ func (m *DescribeClusterResponseBackupStatus) decode(d *Decoder, version int16) 
 	m.RequestsPerMonth = d.Int64()
 	m.TopicsCompleteMs = d.int64s(m.TopicsCompleteMs, d.arrayLen(true, false, 8))
 	m.Restores = decodeStructs(d, m.Restores, d.arrayLen(true, false, 36), version)
-	d.skipTags()
+	m.GraceRetentionMs = 0
+	m.GraceUntilMs = 0
+	m.IncludedTopics = m.IncludedTopics[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.GraceRetentionMs = d.Int64()
+		case tag == 1:
+			m.GraceUntilMs = d.Int64()
+		case tag == 2:
+			m.IncludedTopics = d.strings(true, m.IncludedTopics, d.arrayLen(true, false, 1))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // DescribeClusterResponseRestoreStatus is part of DescribeClusterResponse.

@@ -42,6 +42,8 @@ const (
 	CommitTiers                           Key = 218
 	InspectTier                           Key = 219
 	DeleteRecords                         Key = 21
+	ReadPositions                         Key = 220
+	HoldCommits                           Key = 221
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
 	AddPartitionsToTxn                    Key = 24
@@ -190,6 +192,10 @@ var keys = [...]keyInfo{
 		func() Message { return NewInspectTierRequest() }, func() Message { return NewInspectTierResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,
 		func() Message { return NewDeleteRecordsRequest() }, func() Message { return NewDeleteRecordsResponse() }},
+	ReadPositions: {"ReadPositions", 0, 0, 0,
+		func() Message { return NewReadPositionsRequest() }, func() Message { return NewReadPositionsResponse() }},
+	HoldCommits: {"HoldCommits", 0, 0, 0,
+		func() Message { return NewHoldCommitsRequest() }, func() Message { return NewHoldCommitsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,
 		func() Message { return NewInitProducerIdRequest() }, func() Message { return NewInitProducerIdResponse() }},
 	OffsetForLeaderEpoch: {"OffsetForLeaderEpoch", 2, 4, 4,

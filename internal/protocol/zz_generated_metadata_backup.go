@@ -16,7 +16,7 @@ type BackupRecord struct {
 	ClaimedNonce int64 // v0+
 	// The number of the last checkpoint that is known to be written. It is -1 until the empty checkpoint 0 has marked the bucket.
 	WrittenNumber int64 // v0+
-	// When the round of that checkpoint began. It is 0 before checkpoint 1.
+	// The time of that checkpoint. It is 0 before checkpoint 1.
 	TimeMs int64 // v0+
 	// The time since which the most outdated partition or group has been waiting for a complete checkpoint. The age of the backup
 	// counts from here. Before checkpoint 1, it is the time at which the backup began.
@@ -39,6 +39,11 @@ type BackupRecord struct {
 	NeedsOperator bool // v0+
 	// The IDs of the cluster's earlier backups that may still have objects of tiered partitions, newest first.
 	Predecessors []string // v0+, tag 0
+	// The IDs of all backups that the cluster has had before this one, newest first. A restore recognizes the cluster's own ACLs by them.
+	EarlierIds []string // v0+, tag 4
+	// After backup.retention.ms was lowered, the earlier value still applies until GraceUntilMs. Both are 0 at other times.
+	GraceRetentionMs int64 // v0+, tag 5
+	GraceUntilMs     int64 // v0+, tag 6
 }
 
 // Default sets every field to Kafka's default.
@@ -94,11 +99,36 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	if len(m.Predecessors) > 0 {
 		tags++
 	}
+	if len(m.EarlierIds) > 0 {
+		tags++
+	}
+	if m.GraceRetentionMs != 0 {
+		tags++
+	}
+	if m.GraceUntilMs != 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Predecessors) > 0 {
 		at := e.beginTag(0)
 		e.arrayLen(true, len(m.Predecessors), false)
 		e.strings(true, m.Predecessors)
+		e.endTag(at)
+	}
+	if len(m.EarlierIds) > 0 {
+		at := e.beginTag(4)
+		e.arrayLen(true, len(m.EarlierIds), false)
+		e.strings(true, m.EarlierIds)
+		e.endTag(at)
+	}
+	if m.GraceRetentionMs != 0 {
+		at := e.beginTag(5)
+		e.Int64(m.GraceRetentionMs)
+		e.endTag(at)
+	}
+	if m.GraceUntilMs != 0 {
+		at := e.beginTag(6)
+		e.Int64(m.GraceUntilMs)
 		e.endTag(at)
 	}
 }
@@ -120,11 +150,20 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.Problem = d.string(true, m.Problem)
 	m.NeedsOperator = d.Bool()
 	m.Predecessors = m.Predecessors[:0]
+	m.EarlierIds = m.EarlierIds[:0]
+	m.GraceRetentionMs = 0
+	m.GraceUntilMs = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.Predecessors = d.strings(true, m.Predecessors, d.arrayLen(true, false, 1))
+		case tag == 4:
+			m.EarlierIds = d.strings(true, m.EarlierIds, d.arrayLen(true, false, 1))
+		case tag == 5:
+			m.GraceRetentionMs = d.Int64()
+		case tag == 6:
+			m.GraceUntilMs = d.Int64()
 		default:
 			d.skipRest()
 		}
@@ -341,6 +380,14 @@ type RestoreRecord struct {
 	AcceptsLoss bool // v0+
 	// The number of offsets that the checkpoint has and the restored topic lacks. It is set when the restore is done.
 	LostOffsets int64 // v0+
+	// The offset at which each of Chains is restored to end, if that is before the chain's end. See archive.Partition.End.
+	Ends []int64 // v0+, tag 0
+	// The key of the final checkpoint that is restored, or empty for an ordinary checkpoint. See archive.Name.Final.
+	FinalKey string // v0+, tag 1
+	// The request has also restored the checkpoint's ACLs, quotas and group configs.
+	HasSettings bool // v0+, tag 2
+	// When the restore was completed, in Unix ms.
+	DoneMs int64 // v0+, tag 3
 }
 
 // The values of RestoreRecord.State.
@@ -400,7 +447,41 @@ func (m *RestoreRecord) encode(e *Encoder, version int16) {
 	}
 	e.Bool(m.AcceptsLoss)
 	e.Int64(m.LostOffsets)
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Ends) > 0 {
+		tags++
+	}
+	if m.FinalKey != "" {
+		tags++
+	}
+	if m.HasSettings {
+		tags++
+	}
+	if m.DoneMs != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Ends) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.Ends), false)
+		e.int64s(m.Ends)
+		e.endTag(at)
+	}
+	if m.FinalKey != "" {
+		at := e.beginTag(1)
+		e.string(true, m.FinalKey)
+		e.endTag(at)
+	}
+	if m.HasSettings {
+		at := e.beginTag(2)
+		e.Bool(m.HasSettings)
+		e.endTag(at)
+	}
+	if m.DoneMs != 0 {
+		at := e.beginTag(3)
+		e.Int64(m.DoneMs)
+		e.endTag(at)
+	}
 }
 
 func (m *RestoreRecord) decode(d *Decoder, version int16) {
@@ -414,7 +495,26 @@ func (m *RestoreRecord) decode(d *Decoder, version int16) {
 	m.Chains = decodeStructs(d, m.Chains, d.arrayLen(true, false, 71), version)
 	m.AcceptsLoss = d.Bool()
 	m.LostOffsets = d.Int64()
-	d.skipTags()
+	m.Ends = m.Ends[:0]
+	m.FinalKey = ""
+	m.HasSettings = false
+	m.DoneMs = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.Ends = d.int64s(m.Ends, d.arrayLen(true, false, 8))
+		case tag == 1:
+			m.FinalKey = d.string(true, m.FinalKey)
+		case tag == 2:
+			m.HasSettings = d.Bool()
+		case tag == 3:
+			m.DoneMs = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // RestoreRecordChain is part of RestoreRecord.

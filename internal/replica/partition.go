@@ -47,6 +47,8 @@ type Partition struct {
 
 	requestedStart atomic.Pointer[requestedStart] // written under mu; see RequestedStart
 
+	pin atomic.Pointer[Pin] // nil stands for the zero Pin
+
 	salvage  atomic.Pointer[salvageRequest] // waits for the queue worker
 	repaired atomic.Pointer[commitlog.Log]  // an offline log that waits for the queue worker to reload it
 	repair   atomic.Pointer[repairVerdict]  // nil until a repair has been attempted
@@ -193,14 +195,20 @@ func (p *Partition) lastStableLocked() record.Offset {
 
 // logOwner returns the callbacks for the partition's log.
 func logOwner(p *Partition) commitlog.Owner {
-	catchingUp := func() bool { return p.IsUploading.Load() || hasCatchingUpReplica(p) }
-	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Tier: p.describeTier, Retained: func() {
+	return commitlog.Owner{Flushed: p.onFlush, LimitCleaner: p.limitCleaner, Tier: p.describeTier, Retained: func() {
 		// A follower joins the ISR only once its log start offset reaches the leader's, so it must learn the new
 		// offset even if nothing more is appended.
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.markWatchesLocked()
 	}}
+}
+
+// limitCleaner implements commitlog.Owner.LimitCleaner.
+func (p *Partition) limitCleaner() commitlog.CleanerLimits {
+	c := p.config.Load()
+	isCatchingUp := p.IsUploading.Load() || hasCatchingUpReplica(p)
+	return commitlog.CleanerLimits{Below: p.compactionLimit(), KeepsTombstones: isCatchingUp || c.isRestoring, RestoredMs: c.restoredMs}
 }
 
 // onFlush is called by the log after a flush, with no lock held. In durable mode a flush lets a leader advance the

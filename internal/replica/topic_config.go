@@ -26,6 +26,8 @@ type topicConfig struct {
 	isPromoting bool
 	isRestoring bool // copyErr also rejects consumers
 	tier        TierConfig
+	// restoredMs is when a restore from the backup was completed, in Unix ms, or 0 if the topic was not restored.
+	restoredMs int64
 }
 
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
@@ -56,6 +58,9 @@ func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig
 		mirrored := img.MirroredTopic(id)
 		c.isPromoting = mirrored != nil && mirrored.Promoting
 		c.isRestoring = img.IsRestoring(id)
+	}
+	if t := img.Topic(name); t != nil && img.LastBegunRestore(t.ID) != nil {
+		c.restoredMs = img.LastBegunRestore(t.ID).DoneMs
 	}
 	return c
 }

@@ -11,7 +11,7 @@ import (
 
 // EndTxn commits or aborts a producer's transaction. It returns once the decision is committed; the markers are
 // written asynchronously. version is the client's transaction version. From version 2 on, the producer continues
-// with the returned epoch.
+// with the returned epoch. A commit waits while a checkpoint of the backup holds it; see hold.go.
 //
 // It fails with INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, or an
 // error from coordinator.Do.
@@ -24,6 +24,9 @@ func (c *Coordinator) EndTxn(ctx context.Context, transactionalID string, p Prod
 		t := m.byID[transactionalID]
 		if t == nil {
 			return step[Producer]{}, protocol.ErrInvalidProducerIdMapping
+		}
+		if held := m.findHold(); held != nil && commit && t.state == Ongoing {
+			return step[Producer]{wait: held}, nil
 		}
 		if version >= 2 {
 			return m.endV2(t, p, commit, spare)
@@ -126,6 +129,9 @@ func (m *StateMachine) putEnd(t *transaction, next persistedState) ([]coordinato
 	records, err := m.put(t, next)
 	if err != nil {
 		return nil, err
+	}
+	if next.state == PrepareCommit {
+		m.interruptHolds()
 	}
 	id := t.id
 	m.sh.AfterCommit(func() { m.sendMarkers(id) })

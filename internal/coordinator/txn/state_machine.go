@@ -17,6 +17,8 @@ type StateMachine struct {
 	c      *Coordinator
 	byID   map[string]*transaction
 	loaded bool
+	// holds has the holds that the controller has not released, by ID.
+	holds map[int64]*hold
 
 	// ctx is canceled on unload. senders tracks the goroutines that write markers. The previous state machine's
 	// senders must exit before this one writes any, or a late marker could end a newer transaction.

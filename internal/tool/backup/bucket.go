@@ -11,44 +11,42 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // parallelRequests is the number of listings, and of downloads, that run at once to hide the latency of a bucket.
 const parallelRequests = 16
 
-// ListVersions returns the topics of checkpoint c, followed by the last version of each topic that was deleted or excluded
-// before c. If namesOrIDs is not empty, it returns only the matching topics. The error names each topic that could not be
-// found or read, and the remaining topics are returned together with that error.
+// ListVersions returns the topics of checkpoint c, followed by the last version of each topic that was deleted or excluded, newest
+// first. If namesOrIDs is not empty, it returns only the matching topics. The error names each topic that could not be found or read,
+// and the remaining topics are returned together with that error.
+//
+// A topic that was deleted after c is returned twice: as c has it, and as its final checkpoint has it.
 func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint, namesOrIDs []string) (versions []archive.TopicVersion, err error) {
-	wanted := namesOrIDs
-	if len(namesOrIDs) == 0 {
-		for _, t := range c.Topics {
+	isWanted := func(s archive.Source) bool { return len(namesOrIDs) == 0 || slices.ContainsFunc(namesOrIDs, s.Matches) }
+	for _, t := range c.Topics {
+		if len(namesOrIDs) == 0 || slices.Contains(namesOrIDs, t.Name) || slices.Contains(namesOrIDs, t.ID.String()) {
 			versions = append(versions, archive.TopicVersion{Topic: t, Checkpoint: c})
 		}
-		for _, removed := range c.Removed {
-			wanted = append(wanted, removed.ID.String())
-		}
 	}
-	for _, topic := range wanted {
-		found, findErr := b.FindTopic(ctx, c, topic)
-		switch {
-		case findErr != nil:
-			err = errors.Join(err, fmt.Errorf("topic %s: %w", topic, findErr))
-		case len(found) == 0 && len(namesOrIDs) > 0:
+	sources := b.ListSources(c)
+	for _, topic := range namesOrIDs {
+		if !slices.ContainsFunc(sources, func(s archive.Source) bool { return s.Matches(topic) }) {
 			err = errors.Join(err, fmt.Errorf("backup %s has no topic %s up to checkpoint %d", b.ID, topic, c.Name.Number))
 		}
-		versions = append(versions, found...)
 	}
 
-	// A topic may have been requested both by its name and by its ID.
-	seen := make(map[protocol.UUID]bool)
-	return slices.DeleteFunc(versions, func(v archive.TopicVersion) bool {
-		isRepeated := seen[v.Topic.ID.UUID]
-		seen[v.Topic.ID.UUID] = true
-		return isRepeated
-	}), err
+	sources = slices.DeleteFunc(sources, func(s archive.Source) bool { return !isWanted(s) || s.Checkpoint == c.Name })
+	b.Prefetch(ctx, sources)
+	for _, s := range sources {
+		v, readErr := b.ReadSource(ctx, s)
+		if readErr != nil {
+			err = errors.Join(err, fmt.Errorf("topic %s: %w", s.TopicID(), readErr))
+		} else if v.Topic != nil {
+			versions = append(versions, v)
+		}
+	}
+	return versions, err
 }
 
 // VerifyVersions downloads all objects of the topics, and checks their blocks and batches. For each topic, it returns a description

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -35,7 +36,7 @@ func DescribeBackup(ctx context.Context, adm Client, topics ...string) (*protoco
 	return &resp.Backup[0], nil
 }
 
-// ChangeBackup writes a checkpoint, begins or cancels a restore, or resets the backup. Blockers are not an error. It fails with
+// ChangeBackup sends one of the actions of protocol.UpdateFeaturesRequestBackupChange. Blockers are not an error. It fails with
 // ErrNoBackup, or if the client lacks ALTER on the cluster or the controller rejects the change. After a timeout or a connection
 // error, the change may have been applied, and can be repeated.
 func ChangeBackup(ctx context.Context, adm Client, change protocol.UpdateFeaturesRequestBackupChange, isDryRun bool,
@@ -69,6 +70,8 @@ type BackupStatus struct {
 	AgeMs            int64           `json:"age_ms"` // of the most outdated partition
 	IntervalMs       int64           `json:"interval_ms"`
 	RetentionMs      int64           `json:"retention_ms"`
+	GraceRetentionMs int64           `json:"grace_retention_ms"` // the earlier, higher retention, which still applies until GraceUntilMs
+	GraceUntilMs     int64           `json:"grace_until_ms"`
 	TopicCount       int32           `json:"topic_count"`
 	LateTopicCount   int32           `json:"late_topic_count"`
 	Size             int64           `json:"size"`
@@ -90,6 +93,7 @@ type RestoreStatus struct {
 // States of a BackupStatus and of a RestoreStatus.
 const (
 	BackupOff     = "off"
+	BackupFailing = "failing"
 	RestoreFailed = "failed"
 	RestoreDone   = "restored"
 )
@@ -103,6 +107,7 @@ func ReadBackupStatus(ctx context.Context, adm Client) (*BackupStatus, error) {
 	status := &BackupStatus{
 		State: s.State, URL: s.Url, BackupID: s.BackupId, Problem: s.Problem, Checkpoint: s.Checkpoint, CheckpointMs: s.CheckpointMs,
 		AgeMs: s.AgeMs, IntervalMs: s.IntervalMs, RetentionMs: s.RetentionMs, TopicCount: s.TopicCount, LateTopicCount: s.LateTopicCount,
+		GraceRetentionMs: s.GraceRetentionMs, GraceUntilMs: s.GraceUntilMs,
 		Size: s.Bytes, RequestsPerMonth: s.RequestsPerMonth, Restores: []RestoreStatus{},
 	}
 	for _, r := range s.Restores {
@@ -120,22 +125,36 @@ func ReadBackupStatusIfSupported(ctx context.Context, adm Client) (*BackupStatus
 	return status, err
 }
 
-// DescribeUndo returns for each topic a sentence on whether and how its deletion can be undone. It returns none if the backup is
-// off or its status is unavailable, which must not prevent a deletion.
-func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]string {
+// An Undo has two sentences on whether and how the deletion of a topic can be undone.
+type Undo struct {
+	// Expected is what to expect before the deletion.
+	Expected string
+	// IfUnsaved applies if the controller warns that it could not back up the topic's last records.
+	IfUnsaved string
+}
+
+// DescribeUndo returns an Undo for each topic. It returns none if the backup is off or its status is unavailable, which must not prevent
+// a deletion.
+func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]Undo {
 	ctx, cancel := context.WithTimeout(ctx, adm.Timeout()/3)
 	defer cancel()
 	s, err := DescribeBackup(ctx, adm, topics...)
 	if err != nil || s.State == BackupOff || len(s.TopicsCompleteMs) != len(topics) {
 		return nil
 	}
-	sentences := make(map[string]string)
+	retention := config.HumanDuration(time.Duration(s.RetentionMs) * time.Millisecond)
+	undos := make(map[string]Undo)
 	for i, topic := range topics {
-		sentences[topic] = fmt.Sprintf("The backup has no complete copy of %s.", topic)
+		opening := fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back", retention, topic)
+		u := Undo{IfUnsaved: fmt.Sprintf("The backup has no complete copy of %s.", topic)}
 		if ms := s.TopicsCompleteMs[i]; ms > 0 {
-			sentences[topic] = fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back the records up to %s.",
-				config.HumanDuration(time.Duration(s.RetentionMs)*time.Millisecond), topic, time.UnixMilli(ms).UTC().Format(time.RFC3339))
+			u.IfUnsaved = fmt.Sprintf("%s the records up to %s.", opening, time.UnixMilli(ms).UTC().Format(time.RFC3339))
 		}
+		u.Expected = u.IfUnsaved
+		if s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic) {
+			u.Expected = opening + " all records."
+		}
+		undos[topic] = u
 	}
-	return sentences
+	return undos
 }

@@ -50,7 +50,7 @@ func CleanupPolicy(ctx context.Context, adm Client, topic string) string {
 	return configValue(ctx, adm, ConfigResource{kmsg.ConfigResourceTypeTopic, topic}, "cleanup.policy")
 }
 
-// CheckTopicDeletions is the dry run of DeleteTopics, and has the same results.
+// CheckTopicDeletions is the dry run of DeleteTopics, and returns what that would return as failed.
 func CheckTopicDeletions(ctx context.Context, adm Client, topics []string) (map[string]error, error) {
 	if err := CheckController(ctx, adm); err != nil {
 		return nil, err

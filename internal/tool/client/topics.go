@@ -41,14 +41,19 @@ func ConfigChanges(set map[string]string, unset []string) (changes []ConfigChang
 	return changes
 }
 
-// DeleteTopics deletes topics. The result has an entry for each: its error, or nil. It fails if the request does.
-func DeleteTopics(ctx context.Context, adm Client, topics []string) (map[string]error, error) {
+// DeleteTopics deletes topics. failed has an entry for each: its error, or nil. warnings has the controller's message for each topic that
+// was deleted although its last records could not be backed up. DeleteTopics fails if the request does.
+func DeleteTopics(ctx context.Context, adm Client, topics []string) (failed map[string]error, warnings map[string]string, _ error) {
 	responses, err := adm.DeleteTopics(ctx, topics...)
-	failed := make(map[string]error, len(responses))
+	failed = make(map[string]error, len(responses))
+	warnings = make(map[string]string)
 	for topic, r := range responses {
 		failed[topic] = WithMessage(r.Err, r.ErrMessage)
+		if r.Err == nil && r.ErrMessage != "" {
+			warnings[topic] = r.ErrMessage
+		}
 	}
-	return failed, err
+	return failed, warnings, err
 }
 
 // TopicSummary is one topic of `topic list --format json`.

@@ -124,5 +124,5 @@ type deletionUndo struct {
 
 func describeUndo(ctx context.Context, c *call) (deletionUndo, error) {
 	topic := c.param("topic")
-	return deletionUndo{client.DescribeUndo(ctx, c.adm, []string{topic})[topic]}, nil
+	return deletionUndo{client.DescribeUndo(ctx, c.adm, []string{topic})[topic].Expected}, nil
 }

@@ -103,6 +103,8 @@ export interface BackupStatus {
   age_ms: Int64;
   interval_ms: Int64;
   retention_ms: Int64;
+  grace_retention_ms: Int64;
+  grace_until_ms: Int64;
   topic_count: number;
   late_topic_count: number;
   size: Int64;

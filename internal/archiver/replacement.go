@@ -1,0 +1,81 @@
+package archiver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/registry"
+)
+
+// This file implements `jocko backup restore --replace`. A running producer creates a deleted topic again within seconds, and would do
+// so once more if the operator deleted the new topic by hand. The restore therefore deletes the existing topic and creates the restored
+// one in the same entry of the metadata log. It first writes a final checkpoint of the existing topic, so that no record is lost.
+
+// findReplacementObstacle returns why a request cannot replace the target's local topic, or "".
+func (p *plan) findReplacementObstacle(t *target) string {
+	a := p.archiver
+	switch {
+	case t.Name != p.req.NewName && !slices.Contains(p.req.Topics, t.Name): // The broker has authorized the deletion by these names.
+		return "a topic that is selected by its ID replaces another one only with --as " + t.Name
+	case t.Name == registry.Topic:
+		return "the schemas cannot be replaced, because the registry would assign their IDs again"
+	case p.img.IsRestoring(t.local.ID):
+		return "the topic is being restored: first run " + formatCancelCommand(t.Name)
+	case p.img.MirroredTopic(t.local.ID) != nil:
+		return "the existing topic belongs to a mirror, and cannot be replaced"
+	case !config.DeleteTopicEnable.In(a.Config(p.img)):
+		return "the existing topic cannot be replaced, because " + config.DeleteTopicEnable.Name + " is false"
+	case a.URL == "", p.img.Backup() == nil, !a.isIncluded(p.img, t.local):
+		return "the existing topic is not being backed up, so replacing it would lose its records: restore under another name with --as"
+	case t.version.Topic.ID.UUID == t.local.ID && !p.hasPointInTime():
+		return "the backup has no deleted topic of that name: to return the existing topic to an earlier state, add --at"
+	}
+	return ""
+}
+
+// planReplacement makes a target replace its local topic, whose size the inspection has.
+func (p *plan) planReplacement(in *inspection, t *target) {
+	t.ReplacedId = t.local.ID
+	for _, id := range listPartitions(t.local) {
+		t.ReplacedOffsets += in.partitions[id].End - in.partitions[id].Start
+	}
+	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, with %d offsets, is backed up and then deleted; "+
+		"`jocko backup restore --topic %s --as NAME` brings back its records", t.ReplacedOffsets, t.local.ID))
+}
+
+func (t *target) isReplacing() bool { return t.ReplacedId != metadata.TopicID{} }
+
+// saveReplaced writes the final checkpoints of the topics that the targets replace. It returns nil if there are none.
+func (p *plan) saveReplaced(ctx context.Context, targets []*target) (*round, error) {
+	var topics []metadata.TopicID
+	for _, t := range targets {
+		if t.isReplacing() {
+			topics = append(topics, t.ReplacedId)
+		}
+	}
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	const isReplacement = true
+	final, err := p.archiver.runFinalRound(ctx, topics, isReplacement)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was replaced, because the existing topic could not be backed up first: %w", err)
+	}
+	return final, nil
+}
+
+// hasAllRecords reports whether the checkpoints of a final round still have every record of a topic in a later image. That holds while
+// the same leaders keep the same partitions closed.
+func (r *round) hasAllRecords(img *metadata.Image, t *metadata.Topic) bool {
+	for _, id := range listPartitions(t) {
+		at, isRead := r.cut.readings[id]
+		if !isRead || int32(findPartition(img, id).LeaderEpoch) != at.LeaderEpoch {
+			return false
+		}
+	}
+	return time.Until(r.deletion.reopenAt) > closeMargin/2
+}
