@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -242,6 +243,9 @@ var hints = map[*kerr.Error]string{
 
 // hintFor returns a suggested next step for err, or "".
 func hintFor(err error) string {
+	if bucket.IsRequestError(err) { // The hints for network and TLS errors are about brokers.
+		return ""
+	}
 	if errors.Is(err, client.ErrNoRegistry) {
 		return "Enable it with `jocko server --schema-registry` or the broker config schema.registry.listener, or name an " +
 			"external one with --schema-registry URL."

@@ -53,6 +53,16 @@ type goneError struct{ error }
 
 func (e goneError) Unwrap() error { return e.error }
 
+// IsRequestError reports whether err comes from a request to an S3 server, as opposed to a request to a broker.
+func IsRequestError(err error) bool {
+	_, isRequestError := errors.AsType[requestError](err)
+	return isRequestError
+}
+
+type requestError struct{ error }
+
+func (e requestError) Unwrap() error { return e.error }
+
 // NewTimeoutError returns the error for a request that the bucket has not served in time. A Store returns the cause of a context
 // that ends, so a caller can pass this error to context.WithTimeoutCause.
 func NewTimeoutError(timeout time.Duration) error {

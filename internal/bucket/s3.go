@@ -56,6 +56,9 @@ func openS3(u *url.URL, o Options) (Store, error) {
 	if s.transport, err = minio.DefaultTransport(isSecure); err != nil {
 		return nil, err
 	}
+	if s.transport.TLSClientConfig, err = newTLSConfig(); err != nil {
+		return nil, err
+	}
 	s.transport.DialContext = o.Dial
 	s.transport.MaxIdleConnsPerHost = 128
 	s.transport.ResponseHeaderTimeout = 0 // see watchdog
@@ -121,7 +124,11 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 	if resp.StatusCode != 0 {
 		err = fmt.Errorf("%.200s (%s, status %d)", err, resp.Code, resp.StatusCode)
 	}
-	err = fmt.Errorf("cannot %s bucket %s at %s: %w", operation, s.bucket, s.client.EndpointURL(), redact.Error(cmp.Or(context.Cause(ctx), err)))
+	err = redact.Error(cmp.Or(context.Cause(ctx), err))
+	err = requestError{fmt.Errorf("cannot %s bucket %s at %s: %w", operation, s.bucket, s.client.EndpointURL(), err)}
+	if advice := adviseOnCertificate(err); advice != "" {
+		return settingsErrorf("%w; %s", err, advice)
+	}
 
 	if resp.StatusCode/100 == 4 {
 		s.credentials.Expire() // their file may have changed

@@ -1,0 +1,97 @@
+package bucket_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/test/s3server"
+)
+
+// The tests in this file check what a store sends, and how it handles responses that the real servers of contract_test.go do not give.
+
+func TestMain(m *testing.M) {
+	// The tests connect every host name to a local server, so they must not use the settings of the machine.
+	for _, name := range strings.Fields("HTTP_PROXY http_proxy HTTPS_PROXY https_proxy AWS_ENDPOINT_URL AWS_ENDPOINT_URL_S3 AWS_REGION AWS_DEFAULT_REGION AWS_CA_BUNDLE") {
+		os.Unsetenv(name)
+	}
+	m.Run()
+}
+
+// serveTLS starts a server with a certificate for the hosts, sets AWS_CA_BUNDLE to the certificate's CA, and returns the address.
+func serveTLS(t *testing.T, handle http.HandlerFunc, hosts ...string) string {
+	ca, err := certs.NewAuthority("private CA", time.Hour)
+	must(t, err)
+	issued, err := ca.Issue("s3", time.Hour, hosts...)
+	must(t, err)
+	pair, err := tls.X509KeyPair(issued.Certificate, issued.Key)
+	must(t, err)
+	t.Setenv("AWS_CA_BUNDLE", writeFile(t, ca.Certificate))
+	s3server.ReadWrite.Setenv(t)
+
+	server := httptest.NewUnstartedServer(handle)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+func writeFile(t *testing.T, content []byte) string {
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	must(t, os.WriteFile(path, content, 0o600))
+	return path
+}
+
+// openStoreAt returns a store that connects to addr, whichever host it wants.
+func openStoreAt(t *testing.T, addr, url string) bucket.Store {
+	t.Helper()
+	store, err := bucket.Open(url, bucket.Options{Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}})
+	must(t, err)
+	t.Cleanup(store.Close)
+	return store
+}
+
+func wantSettingsError(t *testing.T, err error, text string) {
+	t.Helper()
+	if !errors.As(err, new(bucket.SettingsError)) || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want a SettingsError with %q", err, text)
+	}
+}
+
+func acceptAll(http.ResponseWriter, *http.Request) {}
+
+const exampleURL = "s3://backups/prod?region=r&endpoint=https://s3.example.com"
+
+func TestPrivateCA(t *testing.T) {
+	addr := serveTLS(t, acceptAll, "s3.example.com")
+	must(t, put(t, openStoreAt(t, addr, exampleURL), "key", nil))
+	otherHost := openStoreAt(t, addr, "s3://backups?region=r&endpoint=https://other.example.com")
+	wantSettingsError(t, put(t, otherHost, "key", nil), "use an endpoint whose host name the certificate lists")
+
+	t.Setenv("AWS_CA_BUNDLE", "")
+	wantSettingsError(t, put(t, openStoreAt(t, addr, exampleURL), "key", nil), "set the environment variable AWS_CA_BUNDLE")
+
+	for path, cause := range map[string]string{
+		filepath.Join(t.TempDir(), "missing.pem"): "cannot read the file that AWS_CA_BUNDLE names",
+		writeFile(t, []byte("not PEM")):           "has no certificate in PEM format",
+	} {
+		t.Setenv("AWS_CA_BUNDLE", path)
+		_, err := bucket.Open(exampleURL, bucket.Options{})
+		wantSettingsError(t, err, cause)
+	}
+}
