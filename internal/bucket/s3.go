@@ -37,6 +37,7 @@ const (
 type s3Store struct {
 	client      *minio.Core
 	transport   *http.Transport
+	router      *endpointTransport // wraps transport
 	credentials *credentials.Credentials
 	bucket      string
 	prefix      string // empty, or ends in a slash
@@ -46,9 +47,11 @@ func openS3(u *url.URL, o Options) (Store, error) {
 	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
 		return nil, SettingsError{err}
 	}
-	endpoint, err := url.Parse(cmp.Or(u.Query().Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, settingsErrorf("the endpoint must be https://HOST:PORT or http://HOST:PORT, without a path")
+	region := cmp.Or(u.Query().Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	givenEndpoint := cmp.Or(u.Query().Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	endpoint, err := parseEndpoint(cmp.Or(givenEndpoint, "https://"+findAmazonHost(region)))
+	if err != nil {
+		return nil, err
 	}
 	isSecure := endpoint.Scheme == "https"
 
@@ -66,9 +69,15 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		Chain: credentials.Chain{Providers: []credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)}},
 		role:  credentials.IAM{Client: &http.Client{Transport: s.transport, Timeout: roleTimeout}},
 	})
-	s.client, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: s.credentials, Secure: isSecure, Transport: s.transport, MaxRetries: 3,
-		Region: cmp.Or(u.Query().Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+
+	s.router = &endpointTransport{next: s.transport, credentials: s.credentials, endpoint: endpoint, followsRegion: givenEndpoint == ""}
+	lookup := minio.BucketLookupPath
+	if s3utils.IsVirtualHostSupported(*endpoint, s.bucket) {
+		lookup = minio.BucketLookupDNS
+		s.router.bucketLabel = s.bucket + "."
+	}
+	s.client, err = minio.NewCore(findLibraryHost(endpoint), &minio.Options{
+		Creds: s.credentials, Secure: isSecure, Transport: s.router, MaxRetries: 3, Region: region, BucketLookup: lookup,
 	})
 	if err != nil {
 		return nil, SettingsError{err}
@@ -125,7 +134,7 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 		err = fmt.Errorf("%.200s (%s, status %d)", err, resp.Code, resp.StatusCode)
 	}
 	err = redact.Error(cmp.Or(context.Cause(ctx), err))
-	err = requestError{fmt.Errorf("cannot %s bucket %s at %s: %w", operation, s.bucket, s.client.EndpointURL(), err)}
+	err = requestError{fmt.Errorf("cannot %s bucket %s at %s: %w", operation, s.bucket, s.router.describeTarget(), err)}
 	if advice := adviseOnCertificate(err); advice != "" {
 		return settingsErrorf("%w; %s", err, advice)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -93,5 +94,52 @@ func TestPrivateCA(t *testing.T) {
 		t.Setenv("AWS_CA_BUNDLE", path)
 		_, err := bucket.Open(exampleURL, bucket.Options{})
 		wantSettingsError(t, err, cause)
+	}
+}
+
+func TestEndpointIsUsedAsGiven(t *testing.T) {
+	for url, want := range map[string]string{
+		"s3://backups?region=eu-west-1&endpoint=https://s3.eu-west-1.amazonaws.com":     "backups.s3.eu-west-1.amazonaws.com",
+		"s3://backups?region=eu-west-1&endpoint=https://s3.eu-west-1.amazonaws.com:443": "backups.s3.eu-west-1.amazonaws.com",
+		"s3://backups?region=eu-west-1&endpoint=https://s3.eu-west-1.amazonaws.com:844": "backups.s3.eu-west-1.amazonaws.com:844",
+		"s3://backups?region=eu-west-1&endpoint=https://s3.amazonaws.com":               "backups.s3.amazonaws.com",
+		"s3://backups?endpoint=https://s3.eu-future-1.amazonaws.com":                    "backups.s3.eu-future-1.amazonaws.com",
+		"s3://backups?endpoint=https://s3.dualstack.eu-future-1.amazonaws.com":          "backups.s3.dualstack.eu-future-1.amazonaws.com",
+		"s3://backups?endpoint=https://s3-fips.us-gov-east-1.amazonaws.com":             "backups.s3-fips.us-gov-east-1.amazonaws.com",
+		"s3://backups?endpoint=https://bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com":   "backups.bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com",
+		"s3://backups?region=auto&endpoint=https://storage-own.p.googleapis.com":        "storage-own.p.googleapis.com",
+		"s3://backups?region=r&endpoint=https://s3.example.com:9000/":                   "s3.example.com:9000",
+		// A wildcard certificate does not cover a name with a dot.
+		"s3://my.backups?endpoint=https://s3.eu-future-1.amazonaws.com": "s3.eu-future-1.amazonaws.com",
+		// Without an endpoint, the region decides. The server reports the last one.
+		"s3://backups?region=eu-west-1":   "backups.s3.eu-west-1.amazonaws.com",
+		"s3://backups?region=eu-future-1": "backups.s3.eu-future-1.amazonaws.com",
+		"s3://backups?region=cn-north-1":  "backups.s3.cn-north-1.amazonaws.com.cn",
+		"s3://backups":                    "backups.s3.eu-future-2.amazonaws.com",
+	} {
+		t.Run(url, func(t *testing.T) {
+			hostname, _, _ := strings.Cut(want, ":")
+			addr := serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case r.URL.Query().Has("location") && r.Host == "backups.s3.amazonaws.com":
+					fmt.Fprint(w, "<LocationConstraint>eu-future-2</LocationConstraint>")
+				case r.Host != want:
+					t.Errorf("the request went to %s, want %s", r.Host, want)
+				case r.Method == http.MethodDelete:
+					w.WriteHeader(http.StatusForbidden)
+				}
+			}, hostname, "backups.s3.amazonaws.com")
+			store := openStoreAt(t, addr, url)
+			must(t, put(t, store, "key", nil))
+			wantSettingsError(t, store.Delete(t.Context(), "key"), " at https://"+want+": ")
+		})
+	}
+}
+
+func TestClosedConnectionNamesOnlyTheEndpoint(t *testing.T) {
+	addr := serveTLS(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "*.s3.eu-west-1.amazonaws.com")
+	_, err := get(t, openStoreAt(t, addr, "s3://backups?region=eu-west-1"), "key")
+	if want := "cannot read from bucket backups at https://backups.s3.eu-west-1.amazonaws.com: the server closed the connection"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
