@@ -93,7 +93,7 @@ func TestChartTemplate(t *testing.T) {
 	values := `
 sasl: {enabled: true, admin: {existingSecret: admin}}
 schemaRegistry: {enabled: true}
-backup: {url: "s3://backups/prod?endpoint=http://s3:9000&region=a", existingSecret: s3}
+backup: {url: "s3://backups/prod?endpoint=http://s3:9000&region=a&addressing=path&checksum=md5&sse=aws:kms&sse-kms-key-id=alias/a", existingSecret: s3}
 external: {enabled: true, port: 443, hosts: [a.example.com, 192.0.2.1, "2001:db8::1"]}
 config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl.principal.mapping.rules: "a\\.b\nc"}`
 	first, err := render(t, ownSecret, values)
@@ -105,7 +105,7 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 		"log.retention.bytes=10737418240", "auto.create.topics.enable=false", `ssl.principal.mapping.rules=a\\.b\nc`,
 		",EXTERNAL://a.example.com:443", ",EXTERNAL://[2001:db8::1]:443", "audit.log.file=/var/lib/jocko/audit.log",
 		"schema.registry.listener=:8081", "{name: schemas, port: 8081}",
-		"remote.storage.url=s3://backups/prod?endpoint=http://s3:9000&region=a",
+		"remote.storage.url=s3://backups/prod?endpoint=http://s3:9000&region=a&addressing=path&checksum=md5&sse=aws:kms&sse-kms-key-id=alias/a",
 		`{name: AWS_SECRET_ACCESS_KEY, valueFrom: {secretKeyRef: {name: "s3", key: AWS_SECRET_ACCESS_KEY}}}`,
 	} {
 		if !strings.Contains(first, line+"\n") {

@@ -92,8 +92,9 @@ type Options struct {
 // IsURL reports whether text is meant as an argument of Open, as opposed to a path or a name.
 func IsURL(text string) bool { return strings.Contains(text, "://") }
 
-// Open returns the store at file:///DIRECTORY or s3://BUCKET/PREFIX. The latter takes the query parameters endpoint and region.
-// It sends no request. It returns a SettingsError for an invalid URL, and does not quote that, because it may hold a secret.
+// Open returns the store at file:///DIRECTORY or s3://BUCKET/PREFIX. docs/operations/buckets.md describes the query parameters of
+// the latter. Open sends no request. It returns a SettingsError for an invalid AWS_CA_BUNDLE or URL. The error does not quote the URL,
+// which may hold a secret.
 func Open(rawURL string, o Options) (Store, error) {
 	u, err := parseURL(rawURL)
 	if err != nil {
@@ -118,7 +119,7 @@ func IsInDir(rawURL, dir string) bool {
 }
 
 // IsSameLocation reports whether two URLs are valid and name the same directory, or the same prefix of a bucket at the same endpoint.
-// The region is ignored. It compares only the text, so it resolves neither symlinks nor host names.
+// The other parameters are ignored. It compares only the text, so it resolves neither symlinks nor host names.
 func IsSameLocation(rawA, rawB string) bool {
 	a, errA := parseURL(rawA)
 	b, errB := parseURL(rawB)
@@ -164,18 +165,8 @@ func parseURL(rawURL string) (*url.URL, error) {
 	case u.Scheme == "file" && u.Host == "" && u.Path != "" && u.RawQuery == "":
 		return u, nil
 	case u.Scheme == "s3" && u.Host != "" && u.Port() == "":
-		return u, checkQuery(u.RawQuery)
+		_, err := parseParameters(u.RawQuery)
+		return u, err
 	}
-	return nil, settingsErrorf("the URL must be file:///DIRECTORY, or s3://BUCKET/PREFIX with the optional query parameters endpoint and region")
-}
-
-func checkQuery(rawQuery string) error {
-	query, err := url.ParseQuery(rawQuery)
-	hasLogin := strings.Contains(query.Get("endpoint"), "@")
-	query.Del("endpoint")
-	query.Del("region")
-	if err != nil || len(query) > 0 || hasLogin {
-		return settingsErrorf("the URL's only query parameters are endpoint and region; for credentials, %s", credentialAdvice)
-	}
-	return nil
+	return nil, settingsErrorf("the URL must be file:///DIRECTORY, or s3://BUCKET/PREFIX with the optional query parameters %s", parameterNames)
 }

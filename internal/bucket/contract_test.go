@@ -190,7 +190,7 @@ func TestIsSameLocation(t *testing.T) {
 		{"file:///a/b", "file:///a/b/", "file:////a/./b", "file:///a/c/../b", "file:///a/%62"},
 		{"file:///a", "file:///a/b/..", "file:///a/b/%2E%2E"},
 		{"file:///a/bc"},
-		{"s3://a/b", "s3://a/b/", "s3://a/b?region=eu-west-1"},
+		{"s3://a/b", "s3://a/b/", "s3://a/b?region=eu-west-1", "s3://a/b?addressing=path&checksum=none&sse=aws:kms&sse-kms-key-id=k"},
 		{"s3://a/b/../c"},
 		{"s3://a/c"},
 		{"s3://c/b"},

@@ -3,9 +3,11 @@ package bucket
 import (
 	"cmp"
 	"context"
+	"crypto/md5"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"hash"
 	"hash/crc32"
 	"io"
 	"iter"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/travisjeffery/jocko/internal/redact"
@@ -41,21 +44,37 @@ type s3Store struct {
 	credentials *credentials.Credentials
 	bucket      string
 	prefix      string // empty, or ends in a slash
+	checksum    string
+	// encryption adds its headers to uploads, or is nil. A server rejects a download that has those headers.
+	encryption encrypt.ServerSide
 }
 
 func openS3(u *url.URL, o Options) (Store, error) {
 	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
 		return nil, SettingsError{err}
 	}
-	region := cmp.Or(u.Query().Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	givenEndpoint := cmp.Or(u.Query().Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	p, err := parseParameters(u.RawQuery)
+	if err != nil {
+		return nil, err
+	}
+	region := cmp.Or(p.region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	givenEndpoint := cmp.Or(p.endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
 	endpoint, err := parseEndpoint(cmp.Or(givenEndpoint, "https://"+findAmazonHost(region)))
 	if err != nil {
 		return nil, err
 	}
 	isSecure := endpoint.Scheme == "https"
+	if p.addressing == addressingVirtual && s3utils.IsValidIP(endpoint.Hostname()) {
+		return nil, settingsErrorf("addressing=%s needs an endpoint with a host name instead of an IP address", addressingVirtual)
+	}
 
-	s := &s3Store{bucket: u.Host, prefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}
+	s := &s3Store{bucket: u.Host, prefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/"), checksum: cmp.Or(p.checksum, checksumCRC32)}
+	switch p.sse {
+	case sseS3:
+		s.encryption = encrypt.NewSSE()
+	case sseKMS:
+		s.encryption, _ = encrypt.NewSSEKMS(p.kmsKeyID, nil) // It fails only for an invalid encryption context.
+	}
 	if s.transport, err = minio.DefaultTransport(isSecure); err != nil {
 		return nil, err
 	}
@@ -72,7 +91,8 @@ func openS3(u *url.URL, o Options) (Store, error) {
 
 	s.router = &endpointTransport{next: s.transport, credentials: s.credentials, endpoint: endpoint, followsRegion: givenEndpoint == ""}
 	lookup := minio.BucketLookupPath
-	if s3utils.IsVirtualHostSupported(*endpoint, s.bucket) {
+	isVirtualByDefault := s3utils.IsVirtualHostSupported(*endpoint, s.bucket)
+	if p.addressing == addressingVirtual || p.addressing == "" && isVirtualByDefault {
 		lookup = minio.BucketLookupDNS
 		s.router.bucketLabel = s.bucket + "."
 	}
@@ -172,21 +192,33 @@ func (w watchdog) end() {
 	w.cancel(nil)
 }
 
-// Put sends a single request, which cannot leave a multipart upload behind. Its checksum is the one that Amazon's SDKs send.
-// MD5 would cost more CPU time than the broker needs for the records.
-func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() io.Reader) error {
-	digest := crc32.NewIEEE()
-	if _, err := io.Copy(digest, open()); err != nil {
+// Put sends a single request, which cannot leave a multipart upload behind. The default checksum is the one that Amazon's SDKs send.
+// MD5 costs more CPU time than the broker needs for the records.
+func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() io.Reader) (err error) {
+	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption}
+	var contentMD5 string
+	switch s.checksum {
+	case checksumCRC32:
+		options.UserMetadata = make(map[string]string)
+		options.UserMetadata[minio.ChecksumCRC32.Key()], err = computeChecksum(crc32.NewIEEE(), open())
+	case checksumMD5:
+		contentMD5, err = computeChecksum(md5.New(), open())
+	}
+	if err != nil {
 		return err
 	}
 
 	ctx, w := startWatchdog(ctx, stallTimeout+time.Duration(size>>20)*drainTimeout)
 	defer w.end()
 	body := &upload{open: open, watchdog: w, reader: open()}
-	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, "", "", minio.PutObjectOptions{
-		DisableContentSha256: true, UserMetadata: map[string]string{minio.ChecksumCRC32.Key(): base64.StdEncoding.EncodeToString(digest.Sum(nil))},
-	})
+	_, err = s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, contentMD5, "", options)
 	return cmp.Or(body.detach(), s.explain(ctx, "write to", err))
+}
+
+// computeChecksum returns the digest of a body in base64, as a header needs it.
+func computeChecksum(digest hash.Hash, body io.Reader) (string, error) {
+	_, err := io.Copy(digest, body)
+	return base64.StdEncoding.EncodeToString(digest.Sum(nil)), err
 }
 
 // An upload is a request body. Package http may still read it after the request has failed.

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,5 +143,67 @@ func TestClosedConnectionNamesOnlyTheEndpoint(t *testing.T) {
 	_, err := get(t, openStoreAt(t, addr, "s3://backups?region=eu-west-1"), "key")
 	if want := "cannot read from bucket backups at https://backups.s3.eu-west-1.amazonaws.com: the server closed the connection"; fmt.Sprint(err) != want {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestParametersShapeTheRequests(t *testing.T) {
+	const (
+		byPath = "s3.example.com/backups/prod/key"
+		crc32  = " X-Amz-Checksum-Crc32=NSRBwg=="
+		keyARN = "arn:aws:kms:eu-west-1:123456789012:key/1234abcd-12ab"
+	)
+	for url, want := range map[string]string{
+		exampleURL:                         byPath + crc32,
+		exampleURL + "&addressing=virtual": "backups.s3.example.com/prod/key" + crc32,
+		"s3://backups/prod?region=eu-west-1&addressing=path": "s3.eu-west-1.amazonaws.com/backups/prod/key" + crc32,
+		exampleURL + "&checksum=crc32":                       byPath + crc32,
+		exampleURL + "&checksum=md5":                         byPath + " Content-Md5=kAFQmDzST7DWlj99KOF/cg==",
+		exampleURL + "&checksum=none":                        byPath,
+		exampleURL + "&sse=AES256":                           byPath + crc32 + " X-Amz-Server-Side-Encryption=AES256",
+		exampleURL + "&sse=aws:kms":                          byPath + crc32 + " X-Amz-Server-Side-Encryption=aws:kms",
+		exampleURL + "&sse=aws:kms&sse-kms-key-id=" + keyARN: byPath + crc32 +
+			" X-Amz-Server-Side-Encryption=aws:kms X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id=" + keyARN,
+	} {
+		t.Run(url, func(t *testing.T) {
+			addr := serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+				got := r.Host + r.URL.Path
+				for _, name := range slices.Sorted(maps.Keys(r.Header)) {
+					if name == "Content-Md5" || strings.Contains(name, "Checksum") || strings.Contains(name, "Encryption") {
+						got += " " + name + "=" + r.Header.Get(name)
+					}
+				}
+				wantOfMethod := want
+				if r.Method == http.MethodGet {
+					wantOfMethod, _, _ = strings.Cut(want, " ")
+				}
+				if got != wantOfMethod {
+					t.Errorf("%s:\ngot  %s\nwant %s", r.Method, got, wantOfMethod)
+				}
+				w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+			}, "s3.example.com", "*.s3.example.com", "s3.eu-west-1.amazonaws.com")
+			store := openStoreAt(t, addr, url)
+			must(t, put(t, store, "key", []byte("abc")))
+			_, err := get(t, store, "key")
+			must(t, err)
+		})
+	}
+}
+
+func TestInvalidParametersAreRejectedWithoutTheirValues(t *testing.T) {
+	for query, cause := range map[string]string{
+		"hunter2=a":                                   "only query parameters are endpoint, region, addressing, checksum, sse and sse-kms-key-id",
+		"addressing=hunter2":                          "addressing must be path or virtual",
+		"checksum=hunter2":                            "checksum must be crc32, md5 or none",
+		"sse=hunter2":                                 "sse must be AES256 or aws:kms",
+		"sse=AES256&sse-kms-key-id=hunter2":           "sse-kms-key-id needs sse=aws:kms",
+		"sse=aws:kms&sse-kms-key-id=hunter2%0A":       "must be the ID, the alias or the ARN of a key",
+		"addressing=virtual&endpoint=http://[::1]:90": "needs an endpoint with a host name",
+		"endpoint=hunter2":                            "the endpoint must be https://HOST:PORT",
+	} {
+		_, err := bucket.Open("s3://backups?"+query, bucket.Options{})
+		wantSettingsError(t, err, cause)
+		if strings.Contains(fmt.Sprint(err), "hunter2") {
+			t.Errorf("the error quotes the URL: %v", err)
+		}
 	}
 }

@@ -35,7 +35,7 @@ func adviseOnCertificate(err error) string {
 	case !errors.As(err, new(*tls.CertificateVerificationError)):
 		return ""
 	case errors.As(err, new(x509.HostnameError)):
-		return "use an endpoint whose host name the certificate lists"
+		return "use an endpoint whose host name the certificate lists, and addressing=path unless the certificate also covers the bucket's name"
 	case errors.As(err, new(x509.CertificateInvalidError)):
 		return "check the server's certificate and this host's clock"
 	}

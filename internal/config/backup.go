@@ -6,7 +6,7 @@ import "github.com/travisjeffery/jocko/internal/preview"
 var (
 	RemoteStorageURL = Text{declare(Brokers, Key{
 		Name: "remote.storage.url", Type: TypeString, Null: true, Importance: High, JockoOnly: true,
-		Doc:     "The bucket to which all topics are backed up continuously: s3://BUCKET/PREFIX, with the optional query parameters endpoint and region, or file:///DIRECTORY on a file system that all nodes share. Every node needs it, also a dedicated controller. Credentials come from the AWS environment variables, the AWS credentials file or an IAM role.",
+		Doc:     "The bucket to which all topics are backed up continuously: s3://BUCKET/PREFIX, with the optional query parameters endpoint, region, addressing, checksum, sse and sse-kms-key-id, or file:///DIRECTORY on a file system that all nodes share. Every node needs it, also a dedicated controller. Credentials come from the AWS environment variables, the AWS credentials file or an IAM role, and a private CA from the file that AWS_CA_BUNDLE names.",
 		Preview: preview.OnlineBackup,
 	})}
 	RemoteStorageRestoreURLs = List{declare(Brokers, Key{

@@ -41,7 +41,7 @@ var (
 	// urlWithQuery matches a URL that has a query, and captures the text up to the query.
 	urlWithQuery = regexp.MustCompile(`(\w*://[^\s?"]*\?)[^\s"]+`)
 	// bucketURL matches the URL of a backup, whose only parameters hold no secret. Messages quote it for the user to copy.
-	bucketURL = regexp.MustCompile(`^s3://[^?]*\?(?:(?:region|endpoint)=[^&?]*&?)+$`)
+	bucketURL = regexp.MustCompile(`^s3://[^?]*\?(?:(?:endpoint|region|addressing|checksum|sse|sse-kms-key-id)=[^&?]*&?)+$`)
 )
 
 // redactQueries hides the queries of URLs, which may hold a key or a signature.

@@ -33,6 +33,7 @@ func TestText(t *testing.T) {
 	for _, text := range []string{
 		"SSL://host:9093,PLAINTEXT://:9092", "cluster.secret.file=/etc/secret", "1@host:9093", "Did you mean a=b?",
 		"see `jocko backup list 's3://backups/prod?endpoint=http://minio:9000&region=eu-west-1'`",
+		"s3://backups/prod?addressing=path&checksum=md5&sse=aws:kms&sse-kms-key-id=arn:aws:kms:eu-west-1:123456789012:alias/backups",
 		"RULE:^CN=(.*?),OU=x$/$1/", "client_id=app.*", "User:user_a;User:CN=b", "user_*:partitions<=12",
 		"TOKEN://secret:9092", "token:9092,top-secret:9093", "TOKEN:SASL_SSL,SCRAM:SASL_SSL,SECRET:SSL", "User:token;User:b",
 		"RULE:^CN=(.*)-token:(.*)$/$1/L,DEFAULT", "${file:/etc/secret:password}", "password: must not be empty",

@@ -47,8 +47,8 @@
 
 {{- /* The schema's error would repeat the URL, which may hold a secret. */ -}}
 {{- with (.Values.backup).url -}}
-  {{- if not (regexMatch "^(file:///.+|s3://[^@?&]+([?&](endpoint|region)=[^@&]+)*)$" .) -}}
-    {{- fail "backup.url must be file:///DIRECTORY, or s3://BUCKET/PREFIX with an optional endpoint and region; put credentials in backup.existingSecret" -}}
+  {{- if not (regexMatch "^(file:///.+|s3://[^@?&]+([?&](endpoint|region|addressing|checksum|sse|sse-kms-key-id)=[^@&]+)*)$" .) -}}
+    {{- fail "backup.url must be file:///DIRECTORY, or s3://BUCKET/PREFIX with the optional parameters endpoint, region, addressing, checksum, sse and sse-kms-key-id; put credentials in backup.existingSecret" -}}
   {{- end -}}
 {{- end -}}
 
