@@ -253,26 +253,46 @@ func ListObjects(ctx context.Context, store bucket.Store, id ChainID, c Chain, p
 // ListCandidates returns all objects in the chain's directory that end between c.Start and c.End, including those of failed
 // uploads and deposed leaders. It lists the same directory in one predecessor after the other, until it has every object of
 // c. It returns the errors of the store.
-func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain, predecessors []string) (listed []Object, _ error) {
-	for _, backup := range append([]string{id.Backup}, predecessors...) {
+func ListCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain, predecessors []string) ([]Object, error) {
+	backups := append([]string{id.Backup}, predecessors...)
+	listed, hasStoppedEarly, err := listCandidates(ctx, store, id, c, backups, stopAfterChain)
+	if err != nil || !hasStoppedEarly {
+		return listed, err
+	}
+	// Before an object counts as missing, the store must get the chance to notice that the server lists out of order.
+	if _, missingErr := c.Resolve(id, listed); missingErr != nil {
+		listed, _, err = listCandidates(ctx, store, id, c, backups, listToEnd)
+	}
+	return listed, err
+}
+
+// These arguments of listCandidates say whether a listing stops at the first object that ends after the chain.
+const (
+	stopAfterChain = true
+	listToEnd      = false
+)
+
+func listCandidates(ctx context.Context, store bucket.Store, id ChainID, c Chain, backups []string, mayStop bool,
+) (listed []Object, hasStoppedEarly bool, _ error) {
+	for _, backup := range backups {
 		if _, err := c.Resolve(id, listed); err == nil {
 			break
 		}
 		id.Backup = backup
 		for e, err := range store.List(ctx, id.dir(), fmt.Sprintf("%s%020d", id.dir(), c.Start)) {
 			if err != nil {
-				return nil, err
+				return nil, false, err
 			}
-			o, ok := ParseObject(e)
-			if ok && o.End > c.End {
-				break
-			}
-			if ok {
+			o, isObject := ParseObject(e)
+			if isObject && o.End <= c.End {
 				listed = append(listed, o)
+			} else if isObject && mayStop {
+				hasStoppedEarly = true
+				break
 			}
 		}
 	}
-	return listed, nil
+	return listed, hasStoppedEarly, nil
 }
 
 // Resolve picks the objects of c from a listing, and returns them in offset order. It begins at c.LastObject and follows

@@ -83,6 +83,9 @@ func ParseName(key string) (n Name, ok bool) {
 	return n, n.Key() == key
 }
 
+// CheckpointsDir returns the directory of a backup's checkpoints.
+func CheckpointsDir(backup string) string { return "checkpoints/" + backup + "/" }
+
 // ListCheckpoints returns a backup's ordinary checkpoints from a number on, oldest first. It returns the errors of the store.
 func ListCheckpoints(ctx context.Context, store bucket.Store, backup string, from int64) ([]Name, error) {
 	names, err := ListWithFinals(ctx, store, backup, from)
@@ -91,7 +94,7 @@ func ListCheckpoints(ctx context.Context, store bucket.Store, backup string, fro
 
 // ListWithFinals is like ListCheckpoints, but includes the final checkpoints.
 func ListWithFinals(ctx context.Context, store bucket.Store, backup string, from int64) ([]Name, error) {
-	dir := "checkpoints/" + backup + "/"
+	dir := CheckpointsDir(backup)
 	return listNames(ctx, store, dir, fmt.Sprintf("%s%012d", dir, from))
 }
 

@@ -129,6 +129,11 @@ func (r *round) markBucket(ctx context.Context) error {
 	if _, err := archive.ListCheckpoints(ctx, store, r.backup.Id, archive.MarkerCheckpoint); err != nil {
 		return err
 	}
+	if !bucket.IsDir(r.archiver.URL) { // Jocko itself sorts the listing of a directory.
+		if err := bucket.CheckListing(ctx, r.store, archive.CheckpointsDir(r.backup.Id)); err != nil {
+			return err
+		}
+	}
 	empty := archive.Checkpoint{Name: archive.Name{
 		Backup: r.backup.Id, Number: archive.MarkerCheckpoint, Time: time.UnixMilli(r.backup.OldestMs).UTC(), Nonce: r.backup.ClaimedNonce,
 	}}

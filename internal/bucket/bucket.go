@@ -26,7 +26,8 @@ type Store interface {
 	// GetRange is Get for size bytes, at least one, from a position. The result is shorter if the object ends before.
 	GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error)
 	// List yields the objects below dir, which ends in a slash, whose keys sort after the given one. Those of one directory
-	// are in order. An error is the last value.
+	// are in order. An error is the last value. If a server breaks the order, the listing ends with a SettingsError at that point,
+	// so only a listing that has reached its end proves that an object is missing.
 	List(ctx context.Context, dir, after string) iter.Seq2[Entry, error]
 	// Delete succeeds if the object does not exist.
 	Delete(ctx context.Context, key string) error

@@ -314,12 +314,21 @@ func (s *s3Store) List(ctx context.Context, dir, after string) iter.Seq2[Entry, 
 		ctx, w := startWatchdog(ctx, stallTimeout)
 		defer w.end()
 		var err error
+		var previous string
 		for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
 			if err = o.Err; err != nil {
 				break
 			}
+			key := strings.TrimPrefix(o.Key, s.prefix)
+			if !isInOrder(previous, key) {
+				// Without the keys, many partitions have one error.
+				err = newListingError("the server does not list objects in the order of their keys")
+				break
+			}
+			isWanted := key > after && key != previous // Some servers ignore start-after, or repeat the key at which a page begins.
+			previous = key
 			w.pause()
-			if !yield(Entry{strings.TrimPrefix(o.Key, s.prefix), o.Size}, nil) {
+			if isWanted && !yield(Entry{key, o.Size}, nil) {
 				return
 			}
 			w.restart()

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -205,5 +206,66 @@ func TestInvalidParametersAreRejectedWithoutTheirValues(t *testing.T) {
 		if strings.Contains(fmt.Sprint(err), "hunter2") {
 			t.Errorf("the error quotes the URL: %v", err)
 		}
+	}
+}
+
+// serveListing returns a store whose server lists the keys that list chooses from those that were written, oldest first.
+func serveListing(t *testing.T, list func(written []string, startAfter string) []string) bucket.Store {
+	var mu sync.Mutex
+	var written []string
+	addr := serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		key := strings.TrimPrefix(r.URL.Path, "/backups/")
+		switch r.Method {
+		case http.MethodPut:
+			written = append(written, key)
+		case http.MethodDelete:
+			written = slices.DeleteFunc(written, func(k string) bool { return k == key })
+			w.WriteHeader(http.StatusNoContent)
+		default:
+			fmt.Fprint(w, "<ListBucketResult>")
+			for _, key := range list(slices.Clone(written), r.URL.Query().Get("start-after")) {
+				fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", key)
+			}
+			fmt.Fprint(w, "</ListBucketResult>")
+		}
+	}, "s3.example.com")
+	return openStoreAt(t, addr, exampleURL)
+}
+
+func TestListingToleratesHarmlessDeviations(t *testing.T) {
+	// The server ignores start-after, repeats a key, and sorts each directory instead of whole keys.
+	store := serveListing(t, func([]string, string) []string {
+		return []string{"prod/d/1", "prod/d/2", "prod/d/3", "prod/d/3", "prod/d/a/1", "prod/d/a.old/1"}
+	})
+	wantListing(t, store, "d/", "d/2", []bucket.Entry{{Key: "d/3"}, {Key: "d/a/1"}, {Key: "d/a.old/1"}})
+}
+
+func TestCheckListing(t *testing.T) {
+	sort := func(keys []string) []string { return slices.Sorted(slices.Values(keys)) }
+	for _, c := range []struct {
+		server, cause string
+		list          func(written []string, startAfter string) []string
+	}{
+		{"ignores start-after", "", func(written []string, _ string) []string { return sort(written) }},
+		{"lists by time", "does not list objects in the order of their keys", func(written []string, _ string) []string { return written }},
+		{"lists nothing after a missing key", "listing lacks the object", func(written []string, startAfter string) []string {
+			if startAfter != "" {
+				return nil
+			}
+			return sort(written)
+		}},
+	} {
+		t.Run(c.server, func(t *testing.T) {
+			store := serveListing(t, c.list)
+			err := bucket.CheckListing(t.Context(), store, "d/")
+			if c.cause == "" {
+				must(t, err)
+			} else {
+				wantSettingsError(t, err, c.cause)
+			}
+			wantListing(t, store, "d/", "", nil)
+		})
 	}
 }
