@@ -155,5 +155,7 @@ func (r *Reader) readObject(ctx context.Context, o Object, rq *request, visit fu
 		}
 		position += int64(len(r.block))
 	}
+	// Only the index remains, which is small. Closing the body before its end would close the connection too.
+	_, _ = io.Copy(io.Discard, rq.body) // After an error, the next request opens another connection.
 	return nil
 }

@@ -1,12 +1,15 @@
 package archive
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/bucket"
 )
@@ -34,5 +37,27 @@ func TestUnorderedListingDoesNotMakeAnObjectMissing(t *testing.T) {
 	_, err := ListObjects(t.Context(), store, id, Chain{End: 10, LastObject: 1}, nil)
 	if !errors.As(err, new(bucket.SettingsError)) {
 		t.Errorf("got %v, want a SettingsError about the order", err)
+	}
+}
+
+func TestReaderReusesItsConnection(t *testing.T) {
+	const blockSize, indexSize = 100, 100
+	o := Object{End: 1, ID: 1, Size: blockSize + indexSize}
+	content := make([]byte, o.Size)
+	o.SealBlock(content[:blockSize], 0, 1)
+	var clients sync.Map
+	store := openS3(t, func(w http.ResponseWriter, r *http.Request) {
+		clients.Store(r.RemoteAddr, true)
+		http.ServeContent(w, r, "", time.Now(), bytes.NewReader(content))
+	})
+	for range 10 {
+		check(t, new(Reader).Read(t.Context(), store, []Object{o}, func([]byte) error { return nil }))
+	}
+	connections := 0
+	for range clients.Range {
+		connections++
+	}
+	if connections != 1 {
+		t.Errorf("10 downloads have used %d connections", connections)
 	}
 }
