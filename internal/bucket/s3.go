@@ -41,6 +41,7 @@ type s3Store struct {
 	client      *minio.Core
 	transport   *http.Transport
 	router      *endpointTransport // wraps transport
+	deletions   *deletionObserver  // wraps router
 	credentials *credentials.Credentials
 	bucket      string
 	prefix      string // empty, or ends in a slash
@@ -96,8 +97,9 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		lookup = minio.BucketLookupDNS
 		s.router.bucketLabel = s.bucket + "."
 	}
+	s.deletions = &deletionObserver{next: s.router}
 	s.client, err = minio.NewCore(findLibraryHost(endpoint), &minio.Options{
-		Creds: s.credentials, Secure: isSecure, Transport: s.router, MaxRetries: 3, Region: region, BucketLookup: lookup,
+		Creds: s.credentials, Secure: isSecure, Transport: s.deletions, MaxRetries: 3, Region: region, BucketLookup: lookup,
 	})
 	if err != nil {
 		return nil, SettingsError{err}

@@ -269,3 +269,25 @@ func TestCheckListing(t *testing.T) {
 		})
 	}
 }
+
+func TestIsVersionedFollowsTheLastDeletion(t *testing.T) {
+	store := openStoreAt(t, serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Amz-Version-Id", "1")
+		if strings.HasSuffix(r.URL.Path, "hidden") {
+			w.Header().Set("X-Amz-Delete-Marker", "true")
+		}
+		if r.Method == http.MethodDelete {
+			w.WriteHeader(http.StatusNoContent)
+		}
+	}, "s3.example.com"), exampleURL)
+	must(t, put(t, store, "hidden", nil))
+	if _, isKnown := bucket.IsVersioned(store); isKnown {
+		t.Error("the versioning is known before any deletion")
+	}
+	for _, key := range []string{"hidden", "removed"} {
+		must(t, store.Delete(t.Context(), key))
+		if isVersioned, isKnown := bucket.IsVersioned(store); !isKnown || isVersioned != (key == "hidden") {
+			t.Errorf("after deleting %s: got %v, %v", key, isVersioned, isKnown)
+		}
+	}
+}
