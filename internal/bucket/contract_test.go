@@ -15,6 +15,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/bucket"
@@ -28,16 +29,31 @@ func TestDirectoryContract(t *testing.T) {
 	checkUnavailable(t, openStore(t, root+"/unmounted"), "unmounted")
 }
 
-func TestS3Contract(t *testing.T) {
+func requireS3Step(t *testing.T) {
 	if os.Getenv(s3server.ProgramEnv) == "" {
 		t.Skip("bash .ci/full s3 runs this test")
 	}
-	server := s3server.Run(t)
+}
+
+func TestS3Contract(t *testing.T) {
+	requireS3Step(t)
+	s3server.ForEach(t, checkS3Contract)
+}
+
+func checkS3Contract(t *testing.T, server *s3server.Server) {
+	t.Setenv("AWS_CA_BUNDLE", server.CAFile)
 	s3server.ReadWrite.Setenv(t)
 	must(t, put(t, openStore(t, server.URL("a/prod2")), "many/neighbor", nil))
 	url := server.URL("a/prod")
 	store := openStore(t, url)
 	checkContract(t, store)
+	must(t, bucket.CheckListing(t.Context(), store, "check/"))
+	if isVersioned, isKnown := bucket.IsVersioned(store); isVersioned || !isKnown {
+		t.Errorf("IsVersioned of a bucket without versions: got %v, %v", isVersioned, isKnown)
+	}
+	for _, parameter := range []string{"checksum=md5", "checksum=none", "addressing=path"} {
+		checkRoundTrip(t, openStore(t, url+"&"+parameter), parameter)
+	}
 	checkUnavailable(t, openStore(t, strings.Replace(url, s3server.Bucket, "missing", 1)), "bucket missing") // SeaweedFS has another code for writes
 
 	s3server.ReadOnly.Setenv(t)
@@ -57,6 +73,53 @@ func TestS3Contract(t *testing.T) {
 	must(t, server.Start())
 	_, err = get(t, store, "many/0000")
 	must(t, err)
+}
+
+// checkRoundTrip writes, reads and lists an object whose content is its name.
+func checkRoundTrip(t *testing.T, store bucket.Store, name string) {
+	t.Helper()
+	dir := name + "/"
+	must(t, put(t, store, dir+"object", []byte(name)))
+	if got, err := get(t, store, dir+"object"); err != nil || string(got) != name {
+		t.Errorf("%s: got %q, %v", name, got, err)
+	}
+	wantListing(t, store, dir, "", []bucket.Entry{{Key: dir + "object", Size: int64(len(name))}})
+}
+
+func TestS3EncryptionAndAddressing(t *testing.T) {
+	requireS3Step(t)
+	server := s3server.RunMinIO(t)
+	t.Setenv("AWS_CA_BUNDLE", server.CAFile)
+	s3server.ReadWrite.Setenv(t)
+	admin, err := server.ConnectAsAdmin()
+	must(t, err)
+
+	for parameters, want := range map[string]string{
+		"sse=": "", "sse=AES256": "AES256", "sse=aws:kms": "aws:kms", "sse=aws:kms&sse-kms-key-id=" + s3server.KMSKey: "aws:kms",
+	} {
+		checkRoundTrip(t, openStore(t, server.URL("prod")+"&"+parameters), parameters)
+		info, err := admin.StatObject(t.Context(), s3server.Bucket, "prod/"+parameters+"/object", minio.StatObjectOptions{})
+		must(t, err)
+		if got := info.Metadata.Get("X-Amz-Server-Side-Encryption"); got != want {
+			t.Errorf("%s: the object's encryption is %q, want %q", parameters, got, want)
+		}
+	}
+	if put(t, openStore(t, server.URL("prod")+"&sse=aws:kms&sse-kms-key-id=unknown"), "key", []byte("x")) == nil {
+		t.Error("the server has accepted an upload with an unknown key")
+	}
+
+	// MinIO takes the bucket from a host name below its domain.
+	checkRoundTrip(t, openStoreAt(t, server.Addr, "s3://backups/prod?region=us-east-1&addressing=virtual&endpoint=https://"+s3server.Domain), "virtual")
+	// The library replaces this host, so MinIO checks the signature that the store has computed again.
+	checkRoundTrip(t, openStoreAt(t, server.Addr, "s3://backups/prod?region=us-east-1&addressing=path&endpoint=https://"+s3server.AmazonHost), "signed")
+}
+
+func TestS3ServerThatListsByTimeIsRejected(t *testing.T) {
+	requireS3Step(t)
+	server := s3server.RunRclone(t)
+	s3server.ReadWrite.Setenv(t)
+	err := bucket.CheckListing(t.Context(), openStore(t, server.URL("prod")), "check/")
+	wantSettingsError(t, err, "does not list objects in the order of their keys")
 }
 
 func checkContract(t *testing.T, store bucket.Store) {

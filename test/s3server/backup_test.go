@@ -18,7 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/test/ports"
 )
 
-// TestS3Backup runs the scripts with the jocko binary. Each has its own prefix in $URL, and a free $PORT for a broker.
+// TestS3Backup runs the scripts with the jocko binary. Each has its own $PREFIX in $URL, and a free $PORT for a broker.
 func TestS3Backup(t *testing.T) {
 	if os.Getenv(ProgramEnv) == "" {
 		t.Skip("bash .ci/full s3 runs this test")
@@ -27,7 +27,13 @@ func TestS3Backup(t *testing.T) {
 	if output, err := exec.Command("go", "build", "-o", bin, "../../cmd/jocko").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}
-	server := Run(t)
+	ForEach(t, func(t *testing.T, server *Server) { checkBackup(t, server, bin) })
+	t.Run("rclone", func(t *testing.T) {
+		RunRclone(t).runScript(t, bin, "mistake", "CAUSE=does not list objects in the order of their keys")
+	})
+}
+
+func checkBackup(t *testing.T, server *Server, bin string) {
 	t.Run("restore", func(t *testing.T) { server.runScript(t, bin, "restore") })
 	url := "URL=" + server.URL("mistake")
 	for _, c := range []struct{ name, setting, cause string }{
@@ -43,6 +49,18 @@ func TestS3Backup(t *testing.T) {
 	t.Run("read-only", func(t *testing.T) {
 		server.runScript(t, bin, "mistake", append(ReadOnly.Env(), "CAUSE=AccessDenied")...)
 	})
+	if server.CAFile == "" { // Only MinIO has TLS and a KMS.
+		return
+	}
+	t.Run("unknown CA", func(t *testing.T) {
+		server.runScript(t, bin, "mistake", "AWS_CA_BUNDLE=", "CAUSE=set the environment variable AWS_CA_BUNDLE")
+	})
+	t.Run("missing CA file", func(t *testing.T) {
+		server.runScript(t, bin, "mistake", "AWS_CA_BUNDLE=missing.pem", "CAUSE=cannot read the file that AWS_CA_BUNDLE names")
+	})
+	t.Run("restore with encryption", func(t *testing.T) {
+		server.runScript(t, bin, "restore", "PREFIX=encrypted", "URL="+server.URL("encrypted")+"&sse=aws:kms&sse-kms-key-id="+KMSKey)
+	})
 }
 
 func (s *Server) runScript(t *testing.T, bin, name string, env ...string) {
@@ -51,7 +69,7 @@ func (s *Server) runScript(t *testing.T, bin, name string, env ...string) {
 		Setup: func(e *testscript.Env) error {
 			port := strconv.Itoa(ports.Free(t))
 			e.Vars = append(e.Vars, ReadWrite.Env()...)
-			e.Vars = append(e.Vars, "PATH="+bin, "URL="+s.URL(port),
+			e.Vars = append(e.Vars, "PATH="+bin, "URL="+s.URL(port), "PREFIX="+port, "AWS_CA_BUNDLE="+s.CAFile,
 				"PORT="+port, "JOCKO_BOOTSTRAP=127.0.0.1:"+port, "JOCKO_ADMIN_LISTENER=", "AWS_EC2_METADATA_DISABLED=true")
 			e.Vars = append(e.Vars, env...)
 			return nil
@@ -72,10 +90,10 @@ func awaitStatus(ts *testscript.TestScript, _ bool, args []string) {
 
 // printBucket prints the keys and decompressed contents of the script's objects.
 func (s *Server) printBucket(ts *testscript.TestScript, _ bool, _ []string) {
-	cl, err := admin.Connect(s.Addr)
+	cl, err := s.ConnectAsAdmin()
 	ts.Check(err)
 	ctx := context.Background()
-	for o := range cl.ListObjectsIter(ctx, Bucket, minio.ListObjectsOptions{Prefix: ts.Getenv("PORT") + "/", Recursive: true}) {
+	for o := range cl.ListObjectsIter(ctx, Bucket, minio.ListObjectsOptions{Prefix: ts.Getenv("PREFIX") + "/", Recursive: true}) {
 		ts.Check(o.Err)
 		fmt.Fprintln(ts.Stdout(), o.Key)
 		object, err := cl.GetObject(ctx, Bucket, o.Key, minio.GetObjectOptions{})

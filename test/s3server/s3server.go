@@ -1,10 +1,13 @@
-// Package s3server runs SeaweedFS on loopback, as a real S3 server for tests and benchmarks.
+// Package s3server runs real S3 servers on loopback, for tests and benchmarks. The default server is SeaweedFS.
 package s3server
 
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,17 +58,21 @@ func (id Identity) Setenv(t testing.TB) {
 
 // A Server keeps its address and objects across Stop and Start, which must not be called concurrently.
 type Server struct {
-	Addr string // the host:port of the S3 API, without TLS
+	Addr string // the host:port of the S3 API
+	// CAFile is the PEM file with the private CA of the server's certificate. It is empty if the server does not use TLS.
+	CAFile string
 
+	program string
 	dir     string
 	args    []string
+	env     []string
 	sockets []string // which it creates outside dir, and leaves behind when it is killed
 	stop    func()
 }
 
 func program() string { return cmp.Or(os.Getenv(ProgramEnv), "weed") }
 
-// Run starts a server that stops when the test ends. Without the program, it calls tier.Missing.
+// Run starts a SeaweedFS server that stops when the test ends. Without the program, it calls tier.Missing.
 func Run(t testing.TB) *Server {
 	t.Helper()
 	tier.RequirePrograms(t, program())
@@ -77,7 +84,7 @@ func Run(t testing.TB) *Server {
 	return s
 }
 
-// New starts a server that keeps its files in an existing directory. It fails like Start, or if it finds no free ports.
+// New starts a SeaweedFS server that keeps its files in an existing directory. It fails like Start, or if it finds no free ports.
 func New(dir string) (*Server, error) {
 	identities := fmt.Appendf(nil, `{"identities": [
 		{"name": "admin", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]},
@@ -88,7 +95,7 @@ func New(dir string) (*Server, error) {
 		return nil, err
 	}
 
-	s := &Server{dir: dir, args: []string{
+	s := &Server{program: program(), dir: dir, args: []string{
 		"-logtostderr", "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.resumeState=false",
 		"-master.volumeSizeLimitMB=4096", "-volume.max=100", "-volume.preStopSeconds=0", "-filer.localSocket=filer.sock",
 		"-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock",
@@ -111,23 +118,31 @@ func New(dir string) (*Server, error) {
 
 // URL returns the remote.storage.url of a prefix in Bucket.
 func (s *Server) URL(prefix string) string {
-	return fmt.Sprintf("s3://%s/%s?endpoint=http://%s&region=%s", Bucket, prefix, s.Addr, region)
+	return fmt.Sprintf("s3://%s/%s?endpoint=%s&region=%s", Bucket, prefix, s.Endpoint(), region)
+}
+
+// Endpoint returns the scheme and the address of the S3 API.
+func (s *Server) Endpoint() string {
+	if s.CAFile != "" {
+		return "https://" + s.Addr
+	}
+	return "http://" + s.Addr
 }
 
 // Start starts a stopped server, and waits until it stores objects. It fails if the program is missing, exits or does not become
 // ready, and the server is then stopped.
 func (s *Server) Start() error {
-	log, err := os.Create(filepath.Join(s.dir, "weed.log"))
+	log, err := os.Create(filepath.Join(s.dir, "server.log"))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(program(), s.args...)
+	cmd := exec.Command(s.program, s.args...)
 	cmd.Dir = s.dir
-	cmd.Env = []string{"HOME=" + s.dir} // it would accept this process's AWS credentials as an administrator's
+	cmd.Env = append([]string{"HOME=" + s.dir}, s.env...) // SeaweedFS would accept this process's AWS credentials as an administrator's
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("cannot start SeaweedFS (install it, or set %s): %w", ProgramEnv, err)
+		return fmt.Errorf("cannot start the S3 server (install it, or set %s for SeaweedFS): %w", ProgramEnv, err)
 	}
 	running, exit := context.WithCancelCause(context.Background())
 	go func() { exit(cmd.Wait()) }()
@@ -149,17 +164,34 @@ func (s *Server) Start() error {
 	}
 	s.Stop()
 	output, _ := os.ReadFile(log.Name()) // only for the message
-	return fmt.Errorf("SeaweedFS is not ready (%w): %w\n%s", context.Cause(ctx), err, output[max(0, len(output)-4096):])
+	return fmt.Errorf("%s is not ready (%w): %w\n%s", s.program, context.Cause(ctx), err, output[max(0, len(output)-4096):])
 }
 
-// Connect returns a client of the server at an address. It fails if that is invalid.
+// Connect returns a client of the server at an address, without TLS. It fails if that is invalid.
 func (id Identity) Connect(addr string) (*minio.Client, error) {
 	return minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(id.AccessKey, id.SecretKey, ""), Region: region})
 }
 
+// ConnectAsAdmin returns a client that may configure the server's buckets. It fails if CAFile is unreadable.
+func (s *Server) ConnectAsAdmin() (*minio.Client, error) {
+	if s.CAFile == "" {
+		return admin.Connect(s.Addr)
+	}
+	ca, err := os.ReadFile(s.CAFile)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	return minio.New(s.Addr, &minio.Options{
+		Creds: credentials.NewStaticV4(admin.AccessKey, admin.SecretKey, ""), Region: region,
+		Secure: true, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}},
+	})
+}
+
 // probe creates the bucket if necessary, and writes to it, because the API is up before the volumes are.
 func (s *Server) probe(ctx context.Context) error {
-	cl, err := admin.Connect(s.Addr)
+	cl, err := s.ConnectAsAdmin()
 	if err != nil {
 		return err
 	}
