@@ -47,6 +47,10 @@ func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
 	duration := func(ms int64) string { return config.HumanDuration(time.Duration(ms) * time.Millisecond) }
 	field("State", paintState(w, s.State))
 	field("Problem", oneLine(s.Problem))
+	if s.IsVersioned {
+		field("Note", "the bucket is versioned, so it keeps deleted records and grows without limit, unless it has a lifecycle rule "+
+			"that expires noncurrent versions and removes expired delete markers")
+	}
 	field("URL", oneLine(s.URL))
 	if s.State == client.BackupOff {
 		fmt.Fprintln(w, "To turn the backup on, set remote.storage.url on every node.")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
@@ -264,6 +265,11 @@ func (r *round) summarize() protocol.BackupRecord {
 	const ownRequests = 2 // A round lists the checkpoints, and writes one.
 	period := max(c.Name.Time.Sub(r.previous.Name.Time), r.archiver.interval())
 	s.RequestsPerMonth = (r.objectCount + ownRequests) * int64(month/period)
+
+	s.IsVersioned = r.backup.IsVersioned
+	if isVersioned, isKnown := bucket.IsVersioned(r.store); isKnown { // This node has tested the listing, or has collected garbage.
+		s.IsVersioned = isVersioned
+	}
 
 	lines := r.listProblems()
 	if isPersistent, err := r.archiver.collector.failure.get(); isPersistent {

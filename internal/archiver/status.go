@@ -69,6 +69,7 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s.LateTopicCount = int32(len(r.LateTopics))
 	s.Bytes = r.Bytes
 	s.RequestsPerMonth = r.RequestsPerMonth
+	s.IsVersioned = r.IsVersioned
 
 	isOutdated := s.AgeMs > 3*s.IntervalMs && age > minAlertAge && uptime > minAlertAge
 	// The age compares the controller's clock with this node's. If checkpoints keep arriving, only the clocks differ.

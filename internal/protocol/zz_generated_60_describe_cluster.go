@@ -487,7 +487,7 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 		case tag == 1006:
 			m.Mirrors = d.bytes(true, false)
 		case tag == 1007:
-			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 71), version)
+			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 72), version)
 		case tag == 1008:
 			m.Tiers = decodeStructs(d, m.Tiers, d.arrayLen(true, false, 3), version)
 		default:
@@ -886,6 +886,8 @@ type DescribeClusterResponseBackupStatus struct {
 	Bytes int64 // v0+
 	// Writes and listings, at the recent rate.
 	RequestsPerMonth int64 // v0+
+	// The bucket keeps deleted objects as noncurrent versions, until a lifecycle rule removes them.
+	IsVersioned bool // v0+
 	// For each of BackupTopics, the time up to which it can be restored.
 	TopicsCompleteMs []int64 // v0+
 	// The topics that are being restored, and those of BackupTopics that have been.
@@ -916,6 +918,7 @@ func (m *DescribeClusterResponseBackupStatus) encode(e *Encoder, version int16) 
 	e.Int32(m.LateTopicCount)
 	e.Int64(m.Bytes)
 	e.Int64(m.RequestsPerMonth)
+	e.Bool(m.IsVersioned)
 	e.arrayLen(true, len(m.TopicsCompleteMs), false)
 	e.int64s(m.TopicsCompleteMs)
 	e.arrayLen(true, len(m.Restores), false)
@@ -965,6 +968,7 @@ func (m *DescribeClusterResponseBackupStatus) decode(d *Decoder, version int16) 
 	m.LateTopicCount = d.Int32()
 	m.Bytes = d.Int64()
 	m.RequestsPerMonth = d.Int64()
+	m.IsVersioned = d.Bool()
 	m.TopicsCompleteMs = d.int64s(m.TopicsCompleteMs, d.arrayLen(true, false, 8))
 	m.Restores = decodeStructs(d, m.Restores, d.arrayLen(true, false, 36), version)
 	m.GraceRetentionMs = 0

@@ -39,11 +39,13 @@ type BackupRecord struct {
 	NeedsOperator bool // v0+
 	// The IDs of the cluster's earlier backups that may still have objects of tiered partitions, newest first.
 	Predecessors []string // v0+, tag 0
+	// The last deletion from the bucket has only hidden its object behind a delete marker.
+	IsVersioned bool // v0+, tag 1
 	// The IDs of all backups that the cluster has had before this one, newest first. A restore recognizes the cluster's own ACLs by them.
-	EarlierIds []string // v0+, tag 4
+	EarlierIds []string // v0+, tag 2
 	// After backup.retention.ms was lowered, the earlier value still applies until GraceUntilMs. Both are 0 at other times.
-	GraceRetentionMs int64 // v0+, tag 5
-	GraceUntilMs     int64 // v0+, tag 6
+	GraceRetentionMs int64 // v0+, tag 3
+	GraceUntilMs     int64 // v0+, tag 4
 }
 
 // Default sets every field to Kafka's default.
@@ -99,6 +101,9 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	if len(m.Predecessors) > 0 {
 		tags++
 	}
+	if m.IsVersioned {
+		tags++
+	}
 	if len(m.EarlierIds) > 0 {
 		tags++
 	}
@@ -115,19 +120,24 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 		e.strings(true, m.Predecessors)
 		e.endTag(at)
 	}
+	if m.IsVersioned {
+		at := e.beginTag(1)
+		e.Bool(m.IsVersioned)
+		e.endTag(at)
+	}
 	if len(m.EarlierIds) > 0 {
-		at := e.beginTag(4)
+		at := e.beginTag(2)
 		e.arrayLen(true, len(m.EarlierIds), false)
 		e.strings(true, m.EarlierIds)
 		e.endTag(at)
 	}
 	if m.GraceRetentionMs != 0 {
-		at := e.beginTag(5)
+		at := e.beginTag(3)
 		e.Int64(m.GraceRetentionMs)
 		e.endTag(at)
 	}
 	if m.GraceUntilMs != 0 {
-		at := e.beginTag(6)
+		at := e.beginTag(4)
 		e.Int64(m.GraceUntilMs)
 		e.endTag(at)
 	}
@@ -150,6 +160,7 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.Problem = d.string(true, m.Problem)
 	m.NeedsOperator = d.Bool()
 	m.Predecessors = m.Predecessors[:0]
+	m.IsVersioned = false
 	m.EarlierIds = m.EarlierIds[:0]
 	m.GraceRetentionMs = 0
 	m.GraceUntilMs = 0
@@ -158,11 +169,13 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 		switch {
 		case tag == 0:
 			m.Predecessors = d.strings(true, m.Predecessors, d.arrayLen(true, false, 1))
-		case tag == 4:
+		case tag == 1:
+			m.IsVersioned = d.Bool()
+		case tag == 2:
 			m.EarlierIds = d.strings(true, m.EarlierIds, d.arrayLen(true, false, 1))
-		case tag == 5:
+		case tag == 3:
 			m.GraceRetentionMs = d.Int64()
-		case tag == 6:
+		case tag == 4:
 			m.GraceUntilMs = d.Int64()
 		default:
 			d.skipRest()

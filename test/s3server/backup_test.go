@@ -49,6 +49,14 @@ func checkBackup(t *testing.T, server *Server, bin string) {
 	t.Run("read-only", func(t *testing.T) {
 		server.runScript(t, bin, "mistake", append(ReadOnly.Env(), "CAUSE=AccessDenied")...)
 	})
+	t.Run("versioned", func(t *testing.T) {
+		const locked = "locked" // Object Lock also turns on versioning.
+		cl, err := server.ConnectAsAdmin()
+		must(t, err)
+		must(t, cl.MakeBucket(t.Context(), locked, minio.MakeBucketOptions{ObjectLocking: true}))
+		must(t, cl.SetObjectLockConfig(t.Context(), locked, new(minio.Compliance), new(uint(1)), new(minio.Days)))
+		server.runScript(t, bin, "versioned", strings.Replace(url, Bucket, locked, 1))
+	})
 	if server.CAFile == "" { // Only MinIO has TLS and a KMS.
 		return
 	}

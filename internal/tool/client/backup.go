@@ -76,6 +76,7 @@ type BackupStatus struct {
 	LateTopicCount   int32           `json:"late_topic_count"`
 	Size             int64           `json:"size"`
 	RequestsPerMonth int64           `json:"requests_per_month"`
+	IsVersioned      bool            `json:"versioned"` // a deletion from the bucket only hides an object
 	Restores         []RestoreStatus `json:"restores"`
 }
 
@@ -108,7 +109,7 @@ func ReadBackupStatus(ctx context.Context, adm Client) (*BackupStatus, error) {
 		State: s.State, URL: s.Url, BackupID: s.BackupId, Problem: s.Problem, Checkpoint: s.Checkpoint, CheckpointMs: s.CheckpointMs,
 		AgeMs: s.AgeMs, IntervalMs: s.IntervalMs, RetentionMs: s.RetentionMs, TopicCount: s.TopicCount, LateTopicCount: s.LateTopicCount,
 		GraceRetentionMs: s.GraceRetentionMs, GraceUntilMs: s.GraceUntilMs,
-		Size: s.Bytes, RequestsPerMonth: s.RequestsPerMonth, Restores: []RestoreStatus{},
+		Size: s.Bytes, RequestsPerMonth: s.RequestsPerMonth, IsVersioned: s.IsVersioned, Restores: []RestoreStatus{},
 	}
 	for _, r := range s.Restores {
 		status.Restores = append(status.Restores, RestoreStatus(r))

@@ -109,6 +109,7 @@ export interface BackupStatus {
   late_topic_count: number;
   size: Int64;
   requests_per_month: Int64;
+  versioned: boolean;
   restores: RestoreStatus[];
 }
 
