@@ -93,7 +93,7 @@ func TestChartTemplate(t *testing.T) {
 	values := `
 sasl: {enabled: true, admin: {existingSecret: admin}}
 schemaRegistry: {enabled: true}
-backup: {url: "s3://backups/prod?endpoint=http://s3:9000&region=a&addressing=path&checksum=md5&sse=aws:kms&sse-kms-key-id=alias/a", existingSecret: s3}
+backup: {url: "s3://backups/prod?endpoint=http://s3:9000&region=a&addressing=path&checksum=md5&sse=aws:kms&sse-kms-key-id=alias/a", existingSecret: s3, caSecret: s3-tls}
 external: {enabled: true, port: 443, hosts: [a.example.com, 192.0.2.1, "2001:db8::1"]}
 config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl.principal.mapping.rules: "a\\.b\nc"}`
 	first, err := render(t, ownSecret, values)
@@ -107,6 +107,8 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 		"schema.registry.listener=:8081", "{name: schemas, port: 8081}",
 		"remote.storage.url=s3://backups/prod?endpoint=http://s3:9000&region=a&addressing=path&checksum=md5&sse=aws:kms&sse-kms-key-id=alias/a",
 		`{name: AWS_SECRET_ACCESS_KEY, valueFrom: {secretKeyRef: {name: "s3", key: AWS_SECRET_ACCESS_KEY}}}`,
+		"{name: AWS_CA_BUNDLE, value: /etc/jocko/backup-ca/ca.crt}", "{name: backup-ca, mountPath: /etc/jocko/backup-ca, readOnly: true}",
+		`{name: backup-ca, secret: {secretName: "s3-tls", items: [{key: ca.crt, path: ca.crt}], defaultMode: 288}}`,
 	} {
 		if !strings.Contains(first, line+"\n") {
 			t.Errorf("the configuration lacks %s", line)

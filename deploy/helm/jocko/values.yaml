@@ -58,6 +58,8 @@ backup:
   url: ""
   # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To use a role instead, set serviceAccount.annotations.
   existingSecret: ""
+  # Secret whose key ca.crt has the private CA of the S3 server's certificate, in PEM format.
+  caSecret: ""
 
 # A second listener for clients outside Kubernetes, with one Service per broker. It has the same TLS and SASL
 # settings as the internal listener. In host and annotations, {id} is replaced with the broker's ID.

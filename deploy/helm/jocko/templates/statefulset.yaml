@@ -101,6 +101,9 @@ spec:
             - {name: {{ . }}, valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}}
             {{- end }}
             {{- end }}
+            {{- if (.Values.backup).caSecret }}
+            - {name: AWS_CA_BUNDLE, value: /etc/jocko/backup-ca/ca.crt}
+            {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: kafka, containerPort: 9092}
@@ -139,6 +142,9 @@ spec:
             {{- if include "jocko.scram" . }}
             - {name: admin-password, mountPath: /etc/jocko/admin, readOnly: true}
             {{- end }}
+            {{- if (.Values.backup).caSecret }}
+            - {name: backup-ca, mountPath: /etc/jocko/backup-ca, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       # Mode 288 is 0440: the broker reads Secrets through fsGroup.
       volumes:
@@ -149,6 +155,10 @@ spec:
         {{- end }}
         {{- if include "jocko.scram" . }}
         - {name: admin-password, secret: {secretName: {{ include "jocko.adminSecret" . | quote }}, defaultMode: 288}}
+        {{- end }}
+        {{- with (.Values.backup).caSecret }}
+        # The Secret may also have the S3 server's private key, which the brokers must not get.
+        - {name: backup-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}], defaultMode: 288}}
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
