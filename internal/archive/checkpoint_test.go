@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
@@ -107,6 +108,47 @@ func TestUnknownOperationAffectsOnlyItsACL(t *testing.T) {
 		check(t, err)
 		if a, err := c.ACLs[0].Parse(); err == nil {
 			t.Errorf("the operation %q was parsed as %v", operation, a)
+		}
+	}
+}
+
+func TestKeysOfCheckpointsAreStable(t *testing.T) {
+	const stem = "checkpoints/b/000000000007-20260102T030405.006Z-900-00000000000000ab"
+	ordinary := Name{Backup: "b", Number: 7, Time: time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC), ClockMs: 900, Nonce: 0xab}
+	inexact, final := ordinary, ordinary
+	inexact.IsInexact = true
+	final.Final = NewFinalTopic(protocol.UUID{1}, "orders")
+	for key, want := range map[string]Name{
+		stem + ".json.gz":         ordinary,
+		stem + "-inexact.json.gz": inexact,
+		stem + "-final-01000000000000000000000000000000-a88ccdc9fa4974fb.json.gz": final,
+	} {
+		if got, ok := ParseName(key); !ok || got != want {
+			t.Errorf("%s is parsed as %+v (%v), want %s", key, got, ok, want.Key())
+		}
+		if _, ok := ParseName(key + bucket.PartialSuffix); ok {
+			t.Errorf("an unfinished copy of %s is accepted", key)
+		}
+	}
+}
+
+func TestCutSelectsItsOffsetsFromALaterPosition(t *testing.T) {
+	before := Chain{Number: 5, Start: 10, End: 50}
+	cut := Range{First: 20, End: 60}
+	for name, c := range map[string]struct {
+		uploaded   Chain
+		want       Range
+		lacksStart bool
+	}{
+		"later records":                      {Chain{Number: 5, Start: 20, End: 90}, cut, false},
+		"a late upload":                      {before, Range{10, 50}, false},
+		"a deletion of uploaded records":     {Chain{Number: 5, Start: 50, End: 90}, cut, false},
+		"a deletion beyond the earlier end":  {Chain{Number: 5, Start: 55, End: 90}, Range{55, 60}, true},
+		"a new chain after a deletion":       {Chain{Number: 6, Start: 30, End: 90}, Range{30, 60}, true},
+		"a new chain that is beyond the cut": {Chain{Number: 6, Start: 70, End: 90}, Range{60, 60}, true},
+	} {
+		if p, lacksStart := NewPartition(before, c.uploaded, cut); p.Range() != c.want || lacksStart != c.lacksStart {
+			t.Errorf("%s: got %#v and %v, want %#v and %v", name, p.Range(), lacksStart, c.want, c.lacksStart)
 		}
 	}
 }

@@ -21,7 +21,7 @@ const (
 	// pinTime is how long a pin lasts after the last request of its round. It exceeds the longest time between two such requests.
 	pinTime = 30 * time.Second
 	// maxDeletionWait is how long DeleteRecords waits for the upload of pinned records.
-	maxDeletionWait = 5 * time.Second
+	maxDeletionWait = 10 * time.Second
 	// closeWait is how long a leader waits for the replication of the last records, after it has closed a partition.
 	closeWait = time.Second
 )

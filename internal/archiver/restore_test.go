@@ -192,12 +192,25 @@ func TestCheckpointCannotNameAnotherDirectory(t *testing.T) {
 func TestRevokedACLDoesNotReturn(t *testing.T) {
 	withSite(t, 1, func(s *site) {
 		s.CreateTopic("t", 1)
+		s.CreateTopic("kept", 1)
+		s.produce("kept", "a")
 		grant := kadm.NewACLs().Topics("t").Allow("User:alice").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
 		must(s.adm.CreateACLs(s.t.Context(), grant))
-		before := s.checkpoint()
-		s.expect(len(must(s.adm.DeleteACLs(s.t.Context(), grant))[0].Deleted), "1")
-		s.deleteTopic("t")
-		s.expect(s.do(change{Checkpoint: before}).AclCount, "0")
+		all := change{BackupId: s.status().BackupId, Checkpoint: s.checkpoint(), SkipExisting: true}
+		revokeAndRestore := func(s *site) {
+			must(s.adm.DeleteACLs(s.t.Context(), grant))
+			s.deleteTopic("t")
+			s.expect(s.do(all).Acls, "[]")
+			s.expect(must(s.adm.DescribeACLs(s.t.Context(), grant))[0].Described, "[]")
+		}
+		s.do(change{Action: protocol.BackupReset}) // The cluster must still recognize its earlier backup.
+		revokeAndRestore(s)
+
+		// Another cluster restores the ACL, but only once.
+		other := startSite(s.t, 1, "", allowRestore(fileURL(s.dir)), jockotest.Authorizer("User:ANONYMOUS"))
+		all.Url = fileURL(s.dir)
+		other.expectText(other.do(all).Acls, "User:alice")
+		revokeAndRestore(other)
 	}, jockotest.Authorizer("User:ANONYMOUS"))
 }
 

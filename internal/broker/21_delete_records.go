@@ -18,7 +18,7 @@ import (
 //   - Responds when the new start offset is on disk (Kafka writes it within a minute) and all live replicas have it,
 //     so that neither a crash nor a failover restores deleted records. The response has the low watermark, the
 //     smallest log start offset among those replicas.
-//   - If a checkpoint of the backup is about to upload the records, it first waits for that, for half of timeout.ms and 5 seconds
+//   - If a checkpoint of the backup is about to upload the records, it first waits for that, for half of timeout.ms and 10 seconds
 //     at most.
 //   - After timeout.ms it returns REQUEST_TIMED_OUT with the current low watermark. The replicas still delete the
 //     records when they learn the new offset.

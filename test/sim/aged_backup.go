@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"testing/synctest"
 	"time"
 
@@ -133,20 +134,86 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 	conn, err := m.connect()
 	chaos.Must(h.t, err)
 	defer conn.Close()
+	restored := make(map[chaos.Partition][]byte)
 	for _, topic := range c.Topics {
 		for index, p := range topic.Partitions {
 			tp := chaos.TP(topic.Name, int32(index))
 			if p.IsPartial {
 				p.TimeMs = 0
 			}
-			h.checkRestored(tp, p.TimeMs, func() ([]byte, error) { return readBatches(conn, tp) })
+			restored[tp] = h.checkRestored(tp, p.TimeMs, func() ([]byte, error) { return readBatches(conn, tp) })
 		}
+	}
+	if err := cmp.Or(checkNothingIsLater(c, restored), checkOffsetsHaveRecords(c, restored), checkTransactionsAreWhole(c, restored)); err != nil {
+		h.abort("in the restore of checkpoint %d, %v", c.Name.Number, err)
 	}
 }
 
-// checkRestored waits until read succeeds. Its first result must have all that source had at completeMs.
-func (h *aged) checkRestored(source chaos.Partition, completeMs int64, read func() ([]byte, error)) {
-	var batches []byte
+// checkNothingIsLater returns an error if a restored record was created after the checkpoint's time. That holds for inexact topics too.
+// The clients' clock is never ahead of the controller's.
+func checkNothingIsLater(c *archive.Checkpoint, restored map[chaos.Partition][]byte) error {
+	for tp, batches := range restored {
+		for b, rest, err := record.Next(batches); err == nil; b, rest, err = record.Next(rest) {
+			if isRecord := !b.IsControl() && b.Count() > 0; isRecord && b.MaxTimestamp() > c.Name.Time.UnixMilli() {
+				return fmt.Errorf("offset %d of %v is from %v, after %v", b.BaseOffset(), tp, time.UnixMilli(b.MaxTimestamp()).UTC(), c.Name.Time)
+			}
+		}
+	}
+	return nil
+}
+
+func findExactTopic(c *archive.Checkpoint, name string) *archive.Topic {
+	for _, t := range c.Topics {
+		if t.Name == name && t.Inexact == "" {
+			return t
+		}
+	}
+	return nil
+}
+
+// checkOffsetsHaveRecords returns an error if a group of an exact jobsTopic has committed an offset beyond the restored records. It
+// examines the checkpoint's offsets, because a restore would lower them.
+func checkOffsetsHaveRecords(c *archive.Checkpoint, restored map[chaos.Partition][]byte) error {
+	jobs := findExactTopic(c, jobsTopic)
+	if jobs == nil {
+		return nil
+	}
+	for group, offsets := range jobs.Groups {
+		for _, o := range offsets {
+			end := jobs.Partitions[o.Partition].Range().First
+			for b, rest, err := record.Next(restored[chaos.TP(jobsTopic, o.Partition)]); err == nil; b, rest, err = record.Next(rest) {
+				end = int64(b.NextOffset())
+			}
+			if o.Offset > end {
+				return fmt.Errorf("group %s has the offset %d in partition %d, which ends at %d", group, o.Offset, o.Partition, end)
+			}
+		}
+	}
+	return nil
+}
+
+// checkTransactionsAreWhole returns an error unless the last committed transaction is the same in tokensTopic, in journalTopic and in the
+// group offset, provided that both topics are exact.
+func checkTransactionsAreWhole(c *archive.Checkpoint, restored map[chaos.Partition][]byte) error {
+	tokens := findExactTopic(c, tokensTopic.name)
+	if tokens == nil || findExactTopic(c, journalTopic.name) == nil {
+		return nil
+	}
+	inTokens, tokensErr := readTokens(restored[chaos.TP(tokensTopic.name, 0)])
+	inJournal, journalErr := readTokens(restored[chaos.TP(journalTopic.name, 0)])
+	var inOffset int
+	for _, o := range tokens.Groups[tokensTopic.name] {
+		inOffset, _ = strconv.Atoi(string(o.Metadata))
+	}
+	lastToken, lastJournal := slices.Max(append(inTokens, 0)), slices.Max(append(inJournal, 0))
+	if lastToken != inOffset || lastJournal != inOffset {
+		return fmt.Errorf("the last transaction is %d in %s, %d in %s, and %d in the group offset", lastToken, tokensTopic.name, lastJournal, journalTopic.name, inOffset)
+	}
+	return cmp.Or(tokensErr, journalErr)
+}
+
+// checkRestored waits until read succeeds, and returns that result. The result must have all that source had at completeMs.
+func (h *aged) checkRestored(source chaos.Partition, completeMs int64, read func() ([]byte, error)) (batches []byte) {
 	h.await(fmt.Sprintf("%v is restored", source), func() (err error) {
 		batches, err = read()
 		return err
@@ -159,6 +226,7 @@ func (h *aged) checkRestored(source chaos.Partition, completeMs int64, read func
 	if err != nil {
 		h.abort("in the restore of %v up to %v, %v", source, complete.UTC(), err)
 	}
+	return batches
 }
 
 func (h *aged) compareRestored(source chaos.Partition, batches []byte, complete time.Time) error {

@@ -9,6 +9,8 @@ import (
 	"iter"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/bucket"
@@ -29,6 +31,8 @@ type agedBucket struct {
 	disk   *vfs.Mem
 	direct bucket.Store // without faults
 	late   sync.WaitGroup
+	// downloads counts the calls of Get.
+	downloads atomic.Int64
 
 	mu          sync.Mutex
 	r           *rand.Rand
@@ -37,10 +41,12 @@ type agedBucket struct {
 	outageEnd   time.Time
 }
 
-func (h *aged) newBucket(disk *vfs.Mem) *agedBucket {
+func (h *aged) newBucket(disk *vfs.Mem) *agedBucket { return newAgedBucket(h.t, disk, h.newRand()) }
+
+func newAgedBucket(t *testing.T, disk *vfs.Mem, r *rand.Rand) *agedBucket {
 	direct, err := bucket.Open(bucketURL, bucket.Options{FS: disk, Create: true})
-	chaos.Must(h.t, err)
-	return &agedBucket{disk: disk, direct: direct, r: h.newRand(), maxLatency: 200 * time.Millisecond, failureRate: 0.02}
+	chaos.Must(t, err)
+	return &agedBucket{disk: disk, direct: direct, r: r, maxLatency: 200 * time.Millisecond, failureRate: 0.02}
 }
 
 func (b *agedBucket) setFaults(maxLatency time.Duration, failureRate float64, outage time.Duration) {
@@ -141,6 +147,7 @@ func (s faultyStore) Delete(ctx context.Context, key string) error {
 
 // Get implements bucket.Store, and fails at random.
 func (s faultyStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	s.bucket.downloads.Add(1)
 	if f := s.send(ctx); f.err != nil {
 		return nil, f.err
 	}

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/test/chaos"
 )
 
 // tokensTopic is compacted. Each transaction deletes the previous keys and writes its own number as a new one, so every state
@@ -59,7 +61,8 @@ func (l *tokenLedger) newTransaction() (number int, records []*kgo.Record) {
 	return l.last, append(records, &kgo.Record{Key: fmt.Append(nil, l.last), Value: make([]byte, 200)})
 }
 
-// transact runs a transaction, which may stay open for longer than an upload waits.
+// transact runs a transaction, which may stay open during a checkpoint. It also writes its number to journalTopic, and to the metadata of
+// an offset of the group that is named after tokensTopic.
 func (l *tokenLedger) transact(ctx context.Context, r *rand.Rand, cl *kgo.Client) error {
 	// kgo holds a mutex while it requests the ID. If a second leader's sender waited for that, virtual time would stop.
 	if _, _, err := cl.ProducerID(ctx); err != nil {
@@ -73,6 +76,9 @@ func (l *tokenLedger) transact(ctx context.Context, r *rand.Rand, cl *kgo.Client
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}
+	if err := commitOffsetInTransaction(ctx, cl, tokensTopic.name, chaos.TP(tokensTopic.name, 0), 0, fmt.Sprint(number)); err != nil {
+		return err
+	}
 	wait(ctx, upTo(r, 3*time.Second))
 	if isAbortedToken(number) {
 		return cl.EndTransaction(ctx, kgo.TryAbort)
@@ -84,6 +90,24 @@ func (l *tokenLedger) transact(ctx context.Context, r *rand.Rand, cl *kgo.Client
 	defer l.mu.Unlock()
 	l.committed = append(l.committed, committedToken{number, time.Now()})
 	return nil
+}
+
+// commitOffsetInTransaction adds a group's offset to the open transaction of a client. The group's ID must be the transactional ID.
+func commitOffsetInTransaction(ctx context.Context, cl *kgo.Client, id string, tp chaos.Partition, offset int64, metadata string) error {
+	req := kmsg.NewPtrTxnOffsetCommitRequest()
+	req.TransactionalID, req.Group = id, id
+	var err error
+	if req.ProducerID, req.ProducerEpoch, err = cl.ProducerID(ctx); err != nil {
+		return err
+	}
+	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
+		{Partition: tp.Index, Offset: offset, LeaderEpoch: -1, Metadata: &metadata},
+	}}}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return err
+	}
+	return chaos.CodeError(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 // produceTokens runs one producer after another. Each is killed, as in runConsumers.
