@@ -33,6 +33,7 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "apply testdata/aged.yaml --dry-run"},
 	{Line: "backup accept-loss journal --dry-run"},
 	{Line: "backup checkpoint --dry-run"},
+	{Line: "backup expire --dry-run"},
 	{Line: "backup export file://$WORK", Rejection: noBackup},
 	{Line: "backup list file://$WORK", Rejection: noBackup},
 	{Line: "backup reset --dry-run"},

@@ -122,6 +122,11 @@ var destructiveCases = []destructiveCase{
 		probe: "config describe cluster", probePattern: `backup.retention.ms .*`,
 		harmless: "cluster backup.interval.ms=10m",
 	},
+	{command: "backup expire", loss: `older than backup.retention.ms`, probe: "backup status", probePattern: `was lowered`},
+	{
+		command: "backup restore", args: "--topic orders --as replaced --replace --detach", loss: `is backed up and then deleted`,
+		probe: "topic list --json", probePattern: `"topic": "replaced",\s+"id": .*`,
+	},
 	{command: "backup reset", loss: `never be continued`, probe: "backup status", probePattern: `Backup: .*`},
 	{command: "cluster upgrade", loss: `share.version +0 +\d`, probe: dumpSingleBroker, probePattern: `FeatureLevelRecord`},
 
@@ -240,7 +245,7 @@ func (f *confirmationFixture) prepareSingleBroker() {
 		}
 	}
 	f.mustRun(adoptable...)
-	f.mustRun("schema register carts-value int.avsc")
+	f.mustRun("schema register carts-value int.avsc", "topic create replaced")
 
 	f.mustRun("produce tiered input")
 	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(f.run(f.user, "topic describe tiered --json").stdout, `"local_start": 1`); {

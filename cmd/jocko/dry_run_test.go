@@ -113,6 +113,7 @@ var dryRunCases = []dryRunCase{
 	{command: "backup checkpoint", accepted: ""},
 	{command: "backup restore", accepted: "--topic orders --as copy", rejected: []string{"--topic orders", "--topic none", "--topic orders --as a/b"}},
 	{command: "backup accept-loss", accepted: "tiered --yes", rejected: []string{"orders", "none"}},
+	{command: "backup expire", accepted: "--yes"},
 	{command: "backup reset", accepted: "--yes"},
 	{command: "quarantine metadata", accepted: "-", rejected: []string{"--data stopped --force --yes"}},
 	{command: "cluster recover", accepted: "-", rejected: []string{"none"}, apply: "--execute"},

@@ -21,7 +21,7 @@ var (
 	})}
 	BackupRetentionMs = Millis{declare(Brokers, Key{
 		Name: "backup.retention.ms", Type: TypeLong, Default: "604800000", Rule: atLeast(1000), Importance: Medium, Mode: ClusterWide, JockoOnly: true,
-		Doc:     "How long the backup keeps checkpoints, and so deleted topics and records. Time in which no checkpoint is written does not count.",
+		Doc:     "How long the backup keeps checkpoints, and so deleted topics and records. Time in which no checkpoint is written does not count. A lower value takes effect after a day, or with jocko backup expire.",
 		Preview: preview.OnlineBackup,
 	})}
 	_ = declare(Brokers, Key{
