@@ -106,6 +106,9 @@ type Archiver struct {
 	planning *semaphore.Weighted
 	// holding is held by the round for which the commits wait.
 	holding *semaphore.Weighted
+	// lifetime ends when the context of Run does. It bounds the work that outlasts a request.
+	lifetime    context.Context
+	endLifetime context.CancelFunc
 	// startedAt is when Run was called, or nil before that.
 	startedAt atomic.Pointer[time.Time]
 	// completedAt is when this node last learned of a complete checkpoint, or nil. Unlike the checkpoint's own time, it does not
@@ -138,6 +141,7 @@ var (
 // New returns an Archiver. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Archiver {
 	a := &Archiver{Options: o, planning: semaphore.NewWeighted(1), holding: semaphore.NewWeighted(1)}
+	a.lifetime, a.endLifetime = context.WithCancel(context.Background())
 	a.uploader = &uploader{
 		archiver: a, pacer: newPacer(o.Pacer.HasProducers), logLimiter: throttle.NewLogLimiter(1, time.Minute),
 		queued: timing.NewSignal(), hasBackup: timing.NewSignal(), uploads: make(map[partitionID]*upload),
@@ -192,6 +196,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 		wg.Go(func() { a.repairer.run(ctx) })
 	}
 	<-ctx.Done()
+	a.endLifetime()
 	a.Remote.Close()
 
 	// A call to a network file system that hangs cannot be canceled, and must not prevent a clean shutdown.

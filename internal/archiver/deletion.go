@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -20,8 +21,11 @@ import (
 // newest ordinary checkpoint, and expires with that one. Until then, the collector keeps the objects of all later positions.
 
 const (
-	// maxFinalRound is how long a deletion waits for its final round. Clients usually allow 30 seconds for the request.
-	maxFinalRound = 15 * time.Second
+	// maxFinalRound is how long a deletion waits for its final round. The cut gets up to finalCutPatience of that time. No poll of
+	// the leaders begins after finalUploadTime, so that time remains to write what has been uploaded.
+	maxFinalRound    = 15 * time.Second
+	finalCutPatience = 3 * time.Second
+	finalUploadTime  = 11 * time.Second
 	// closeMargin is how long a topic stays closed after the deadline of its final round, so that the deletion can be committed.
 	closeMargin = 3 * time.Second
 )
@@ -31,15 +35,13 @@ type deletion struct {
 	topics map[metadata.TopicID]bool
 	// isReplacement means that a restore deletes the topics. See archive.Topic.WasReplaced.
 	isReplacement bool
-	// timeout bounds the whole round. The cut may take a fifth of that time, and the uploads end after four fifths.
-	timeout time.Duration
 	// reopenAt is when the partitions accept producers again, if the topics still exist.
 	reopenAt time.Time
 }
 
-// BeforeDeletion backs up the last records and the group offsets of the topics that a client is about to delete. It returns when that is
-// done, after maxFinalRound, or after half of the time that ctx has left. It returns false if a topic is being backed up, and may
-// lack records in the backup. That must not prevent the deletion: the disks may be full while the bucket is down.
+// BeforeDeletion backs up the last records and the group offsets of the topics that a client is about to delete. It returns false if a
+// topic is being backed up, and may lack records in the backup. That must not prevent the deletion: the disks may be full while the bucket
+// is down. It takes as long as runFinalRound.
 func (a *Archiver) BeforeDeletion(ctx context.Context, topics []metadata.TopicID) (isSaved bool) {
 	img := a.Store.Image()
 	if a.URL == "" || img.Backup() == nil || !a.isController() {
@@ -66,55 +68,68 @@ func (a *Archiver) BeforeDeletion(ctx context.Context, topics []metadata.TopicID
 
 // runFinalRound writes the final checkpoints of topics. It fails unless those checkpoints have every record. The topics then stay closed
 // until the round's deletion.reopenAt, as long as their partitions keep their leaders.
+//
+// It fails if the bucket does not respond within half of the time that ctx has left, so that a deletion can still succeed in time. Once the
+// bucket has responded, the round continues for up to maxFinalRound even if ctx ends: some clients allow only three seconds, and a late
+// response is better than lost records.
 func (a *Archiver) runFinalRound(ctx context.Context, topics []metadata.TopicID, isReplacement bool) (*round, error) {
 	if isPersistent, err := a.checkpointer.failure.get(); isPersistent { // Each deletion would otherwise wait for its timeout.
 		return nil, fmt.Errorf("the backup is failing: %w", err)
 	}
-	d := &deletion{topics: make(map[metadata.TopicID]bool), isReplacement: isReplacement, timeout: maxFinalRound}
-	for _, id := range topics {
-		d.topics[id] = true
-	}
-	if deadline, hasDeadline := ctx.Deadline(); hasDeadline {
-		d.timeout = min(d.timeout, time.Until(deadline)/2)
-	}
-	d.reopenAt = time.Now().Add(d.timeout + closeMargin)
-	ctx, cancel := context.WithTimeout(ctx, d.timeout)
-	defer cancel()
-
 	r := a.newRound()
-	r.deletion = d
-	err := r.runFinal(ctx)
-	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("the upload did not finish within %v: %w", d.timeout.Round(time.Millisecond), err)
+	r.deletion = &deletion{topics: make(map[metadata.TopicID]bool), isReplacement: isReplacement, reopenAt: r.began.Add(maxFinalRound + closeMargin)}
+	for _, id := range topics {
+		r.deletion.topics[id] = true
+	}
+	uploading, cancel := context.WithTimeout(a.lifetime, maxFinalRound)
+	defer cancel()
+	if err := r.checkBucket(ctx); err != nil {
+		return nil, err
+	}
+	err := r.runFinal(uploading)
+	if err != nil && uploading.Err() != nil {
+		err = fmt.Errorf("the upload did not finish within %v: %w", maxFinalRound, err)
 	}
 	return r, err
 }
 
-// runFinal is round.run for a final round.
-func (r *round) runFinal(ctx context.Context) error {
-	a := r.archiver
+// checkBucket opens the bucket for a final round, and reads the newest checkpoint.
+func (r *round) checkBucket(ctx context.Context) (err error) {
+	timeout := maxFinalRound / 2
+	if deadline, hasDeadline := ctx.Deadline(); hasDeadline {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, bucket.NewTimeoutError(timeout.Round(time.Millisecond)))
+	defer cancel()
 	if err := r.open(); err != nil {
 		return err
 	}
 	if !isBucketMarked(&r.backup) {
 		return errors.New("the backup has not written to the bucket yet: see `jocko backup status`")
 	}
-	var err error
-	if r.previous, err = a.checkpointer.readPrevious(ctx, r); err != nil {
-		return err
-	}
-	if err := r.cutAndUpload(ctx, r.deletion.timeout/5); err != nil {
+	r.previous, err = r.archiver.checkpointer.readPrevious(ctx, r)
+	return err
+}
+
+// runFinal is round.run for a final round.
+func (r *round) runFinal(ctx context.Context) error {
+	a := r.archiver
+	if err := r.cutAndUpload(ctx, finalCutPatience); err != nil {
 		return err
 	}
 
 	r.addTopics()
-	err = forEach(ctx, r.checkpoint.Topics, func(ctx context.Context, t *archive.Topic) error {
+	at := r.cut.time()
+	if at.Before(r.previous.Name.Time) { // A restore chooses by time, and the previous controller's clock may have been ahead.
+		at = r.previous.Name.Time
+	}
+	err := forEach(ctx, r.checkpoint.Topics, func(ctx context.Context, t *archive.Topic) error {
 		t.WasReplaced = r.deletion.isReplacement
 		final := *r.checkpoint
 		final.Topics = []*archive.Topic{t}
 		final.Predecessors = r.backup.Predecessors
 		final.Name = archive.Name{
-			Backup: r.backup.Id, Number: r.previous.Name.Number, Time: r.cut.time(), ClockMs: r.previous.Name.ClockMs, Nonce: a.newNonce(),
+			Backup: r.backup.Id, Number: r.previous.Name.Number, Time: at, ClockMs: r.previous.Name.ClockMs, Nonce: a.newNonce(),
 			Final: archive.NewFinalTopic(t.ID.UUID, t.Name),
 		}
 		return final.Write(ctx, r.store)

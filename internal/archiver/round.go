@@ -289,7 +289,7 @@ func (r *round) isWaitingFor(topics map[metadata.TopicID]bool) bool {
 // shouldGiveUp reports whether the round should write its checkpoint without the pending partitions, after it has polled them for the
 // given time. One bad partition must not stop the backup of all others.
 func (r *round) shouldGiveUp(pending []partitionID, polledFor time.Duration) bool {
-	if r.deletion != nil && time.Since(r.began) > r.deletion.timeout*4/5-uploadWait { // Another poll would leave no time to write.
+	if r.deletion != nil && time.Since(r.began) > finalUploadTime {
 		return true
 	}
 	if polledFor <= failoverTime { // A leader election may still end the problems.

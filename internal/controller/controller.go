@@ -102,8 +102,8 @@ type Controller struct {
 
 	// ChangeBackup serves an UpdateFeatures with a change to the backup. It must be set before the first request.
 	ChangeBackup func(context.Context, *protocol.UpdateFeaturesRequest) (protocol.Message, error)
-	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and must return before its
-	// context ends. It returns false if the backup may lack their last records.
+	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and may return
+	// after its context has ended. It returns false if the backup may lack their last records.
 	BeforeDeletion func(context.Context, []metadata.TopicID) (isSaved bool)
 	// UncleanElections counts the unclean leader elections that this node has proposed.
 	UncleanElections atomic.Int64

@@ -41,13 +41,24 @@ func topicsToDelete(m *protocol.DeleteTopicsRequest) []protocol.DeleteTopicsRequ
 	return topics
 }
 
-// handleDeleteTopics lets the backup save the topics that the request will delete, and then deletes them.
+// handleDeleteTopics lets the backup save the topics that the request will delete, and then deletes them. If the request times out during
+// that upload, the topics are still deleted afterwards, as Kafka's protocol allows. A client with a short timeout could otherwise never
+// delete a topic.
 func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
 		return nil, err
 	}
 	m := request.(*protocol.DeleteTopicsRequest)
-	isSaved := c.backUpBeforeDeletion(ctx, m)
+	isSaved := true
+	if topics := c.listDeletedTopics(m); c.BeforeDeletion != nil && len(topics) > 0 && ctx.Err() == nil {
+		waiting, cancel := withTimeoutMs(ctx, m.TimeoutMs)
+		defer cancel()
+		isSaved = c.BeforeDeletion(waiting, topics)
+		if ctx.Err() != nil {
+			c.deleteLate(topics)
+			return nil, protocol.ErrRequestTimedOut
+		}
+	}
 	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 		records, resp := c.decideDeleteTopics(img, m)
 		for i := range resp.Responses {
@@ -63,19 +74,28 @@ func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID
 // may name the bucket, and which the controller has logged.
 const unsavedWarning = "The topic's last records could not be backed up: see the log of the active controller."
 
-// backUpBeforeDeletion calls Controller.BeforeDeletion with the topics that a request would delete now.
-func (c *Controller) backUpBeforeDeletion(ctx context.Context, m *protocol.DeleteTopicsRequest) (isSaved bool) {
-	if c.BeforeDeletion == nil {
-		return true
-	}
+// listDeletedTopics returns the topics that a request would delete now.
+func (c *Controller) listDeletedTopics(m *protocol.DeleteTopicsRequest) (topics []metadata.TopicID) {
 	records, _ := c.decideDeleteTopics(c.Log.Image(), m)
-	var topics []metadata.TopicID
 	for _, r := range records {
 		topics = append(topics, r.(*protocol.RemoveTopicRecord).TopicId)
 	}
-	ctx, cancel := withTimeoutMs(ctx, m.TimeoutMs)
+	return topics
+}
+
+// deleteLate deletes the topics of a request that has timed out. It uses their IDs, because the client may have repeated its request
+// meanwhile, and created new topics with the same names.
+func (c *Controller) deleteLate(topics []metadata.TopicID) {
+	ctx, cancel := withTimeoutMs(context.Background(), defaultTimeoutMs)
 	defer cancel()
-	return c.BeforeDeletion(ctx, topics)
+	byID := new(protocol.DeleteTopicsRequest)
+	for _, id := range topics {
+		byID.Topics = append(byID.Topics, protocol.DeleteTopicsRequestDeleteTopicState{TopicId: id})
+	}
+	// The client already has an error that leaves the outcome open.
+	_, _ = submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, *protocol.DeleteTopicsResponse) {
+		return c.decideDeleteTopics(img, byID)
+	})
 }
 
 // decideDeleteTopics enforces this node's delete.topic.enable, because Kafka reads that key on the controller.

@@ -75,6 +75,7 @@ type aged struct {
 
 	clockJumps   map[*Machine]*atomic.Int64 // nanoseconds
 	maxClockJump time.Duration              // the furthest that any clock has been ahead
+	maxClockLag  time.Duration              // the furthest that any clock has been behind
 	shelf        []shelvedVolumes
 	backup       *clusterBackup // the latest, or nil
 	agedState

@@ -97,6 +97,7 @@ func (h *aged) jumpClock() {
 	h.Note("the clock of machine %d is off by %v", m.Number, jump)
 	h.clockJumps[m].Store(int64(jump))
 	h.maxClockJump = max(h.maxClockJump, jump)
+	h.maxClockLag = max(h.maxClockLag, -jump)
 }
 
 // shelvedVolumes are volumes that were taken off a machine, by mount point.

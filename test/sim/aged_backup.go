@@ -144,18 +144,17 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 			restored[tp] = h.checkRestored(tp, p.TimeMs, func() ([]byte, error) { return readBatches(conn, tp) })
 		}
 	}
-	if err := cmp.Or(checkNothingIsLater(c, restored), checkOffsetsHaveRecords(c, restored), checkTransactionsAreWhole(c, restored)); err != nil {
+	if err := cmp.Or(checkNothingIsLater(c.Name.Time.Add(h.maxClockLag), restored), checkOffsetsHaveRecords(c, restored), checkTransactionsAreWhole(c, restored)); err != nil {
 		h.abort("in the restore of checkpoint %d, %v", c.Name.Number, err)
 	}
 }
 
 // checkNothingIsLater returns an error if a restored record was created after the checkpoint's time. That holds for inexact topics too.
-// The clients' clock is never ahead of the controller's.
-func checkNothingIsLater(c *archive.Checkpoint, restored map[chaos.Partition][]byte) error {
+func checkNothingIsLater(at time.Time, restored map[chaos.Partition][]byte) error {
 	for tp, batches := range restored {
 		for b, rest, err := record.Next(batches); err == nil; b, rest, err = record.Next(rest) {
-			if isRecord := !b.IsControl() && b.Count() > 0; isRecord && b.MaxTimestamp() > c.Name.Time.UnixMilli() {
-				return fmt.Errorf("offset %d of %v is from %v, after %v", b.BaseOffset(), tp, time.UnixMilli(b.MaxTimestamp()).UTC(), c.Name.Time)
+			if isRecord := !b.IsControl() && b.Count() > 0; isRecord && b.MaxTimestamp() > at.UnixMilli() {
+				return fmt.Errorf("offset %d of %v is from %v, after %v", b.BaseOffset(), tp, time.UnixMilli(b.MaxTimestamp()).UTC(), at)
 			}
 		}
 	}

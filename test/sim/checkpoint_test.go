@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -363,6 +364,31 @@ func TestDeletionDoesNotHangWithTheBucket(t *testing.T) {
 		deleted, err := f.adm.DeleteTopic(f.t.Context(), "orders")
 		if err != nil || !strings.Contains(deleted.ErrMessage, "could not be backed up") {
 			f.t.Errorf("the deletion has the error %v and the message %q", err, deleted.ErrMessage)
+		}
+	})
+}
+
+func TestDeletionOutlastsTheTimeoutOfItsClient(t *testing.T) {
+	withCheckpoints(t, func(f *checkpointFixture) {
+		f.create("orders", f.far)
+		chaos.Must(f.t, f.write(f.wire, "orders", "", 1))
+		f.bucket.setFaults(time.Millisecond, 0, 0)
+		f.awaitCollection()
+		f.applications.Go(func() {
+			f.awaitCut()
+			f.bucket.setFaults(5*time.Second, 0, 0)
+		})
+		f.adm.SetTimeoutMillis(100)
+		if _, err := f.adm.DeleteTopic(f.t.Context(), "orders"); !errors.Is(err, kerr.RequestTimedOut) {
+			f.t.Errorf("the deletion has the error %v", err)
+		}
+		time.Sleep(20 * time.Second)
+		f.bucket.heal()
+		if topics, err := f.adm.ListTopics(f.t.Context()); err != nil || topics.Has("orders") {
+			f.t.Errorf("the topics are %v (%v)", topics.Names(), err)
+		}
+		if got := f.restore("orders", backupChange{}).values; !slices.Equal(got, []int{1}) {
+			f.t.Errorf("the restore has %v", got)
 		}
 	})
 }
