@@ -77,44 +77,7 @@ The exit code is 1 if nothing was restored, and 3 if a restored topic is incompl
 }
 
 // restoreResult is the JSON output of backup restore.
-type restoreResult struct {
-	BackupID   string          `json:"backup_id"`
-	Checkpoint int64           `json:"checkpoint"`
-	TimeMs     int64           `json:"time_ms"`
-	Topics     []restoredTopic `json:"topics"`
-	ACLs       int32           `json:"acls"`
-	Quotas     int32           `json:"quotas"`
-	Notes      []string        `json:"notes,omitempty"`
-	Blockers   []string        `json:"blockers,omitempty"`
-
-	CreatedACLs         []string `json:"created_acls,omitempty"`
-	RunningGroups       []string `json:"running_groups,omitempty"`       // must be stopped before the restore
-	StreamsApplications []string `json:"streams_applications,omitempty"` // must delete their local state
-}
-
-type restoredTopic struct {
-	Topic       string   `json:"topic"`
-	Source      string   `json:"source"`
-	Result      string   `json:"result"` // planned, restoring, restored, unchanged, failed, skipped or canceled
-	CompleteMs  int64    `json:"complete_ms"`
-	Partitions  int32    `json:"partitions"`
-	Offsets     int64    `json:"offsets"`
-	Size        int64    `json:"size"`
-	Groups      int32    `json:"groups"`
-	Retention   []string `json:"original_retention,omitempty"`
-	LostOffsets int64    `json:"lost_offsets"`
-	Problems    []string `json:"problems,omitempty"`
-	IsFinal     bool     `json:"at_deletion"`           // the topic is restored as it was just before its deletion
-	Inexact     string   `json:"inexact,omitempty"`     // why the topic may lack records, or be from another moment than the others
-	ReplacedID  string   `json:"replaced_id,omitempty"` // the existing topic that the restore deletes
-}
-
-const (
-	resultRestoring = "restoring"
-	resultSkipped   = "skipped"
-	resultUnchanged = "unchanged" // An earlier command has restored the topic.
-	resultCanceled  = "canceled"
-)
+type restoreResult client.RestorePlan
 
 func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputFormat) error {
 	switch {
@@ -167,7 +130,7 @@ func (o *backupRestore) describeRisks(cmd *cobra.Command, w io.Writer) (string, 
 		return "", err
 	}
 	var risks []string
-	if slices.ContainsFunc(plan.Topics, func(t restoredTopic) bool { return t.ReplacedID != "" }) {
+	if slices.ContainsFunc(plan.Topics, func(t client.RestoredTopic) bool { return t.ReplacedID != "" }) {
 		risks = append(risks, "the existing topic is deleted")
 	}
 	if len(plan.RunningGroups) > 0 {
@@ -187,15 +150,10 @@ func (r *restoreResult) checkRestoresAnything() error {
 	if len(r.Blockers) > 0 {
 		return listFailure("nothing was restored", r.Blockers)
 	}
-	if r.ACLs+r.Quotas > 0 || len(r.Topics) == 0 || slices.ContainsFunc(r.Topics, restoredTopic.isChanged) {
+	if r.ACLs+r.Quotas > 0 || len(r.Topics) == 0 || slices.ContainsFunc(r.Topics, client.RestoredTopic.IsChanged) {
 		return nil
 	}
 	return errors.New("nothing was restored, because each topic was skipped or has been restored by an earlier command")
-}
-
-// isChanged reports whether the command restores the topic, or waits for its restore.
-func (t restoredTopic) isChanged() bool {
-	return t.Result != resultSkipped && t.Result != resultUnchanged
 }
 
 func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
@@ -206,29 +164,7 @@ func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, e
 	if err != nil {
 		return nil, err
 	}
-	result := &restoreResult{
-		BackupID: r.BackupId, Checkpoint: r.Checkpoint, TimeMs: r.TimeMs, Topics: []restoredTopic{}, ACLs: r.AclCount, Quotas: r.QuotaCount,
-		Notes: r.Notes, Blockers: r.Blockers, CreatedACLs: r.Acls, RunningGroups: r.RunningGroups, StreamsApplications: r.StreamsApplications,
-	}
-	for _, t := range r.Topics {
-		switch t.State {
-		case "new", "resumed":
-			t.State = resultOf(dryRun || len(r.Blockers) > 0, resultRestoring)
-		case resultCanceled:
-			t.State = resultOf(dryRun, t.State)
-		case client.RestoreDone:
-			t.State = resultUnchanged
-		}
-		var replacedID string
-		if t.ReplacedId != (protocol.UUID{}) {
-			replacedID = t.ReplacedId.String()
-		}
-		result.Topics = append(result.Topics, restoredTopic{
-			Topic: t.Name, Source: t.SourceName, Result: t.State, CompleteMs: t.CompleteMs, Partitions: t.PartitionCount,
-			Offsets: t.Offsets, Size: t.Bytes, Groups: t.GroupCount, Retention: t.Retention, IsFinal: t.IsFinal, Inexact: t.Inexact, ReplacedID: replacedID,
-		})
-	}
-	return result, nil
+	return (*restoreResult)(client.NewRestorePlan(r, dryRun)), nil
 }
 
 func (o *backupRestore) cancelRestore(cmd *cobra.Command, format outputFormat) error {
@@ -280,7 +216,7 @@ func (r *restoreResult) printPlan(w io.Writer) error {
 		}
 		rows = append(rows, []string{name, fmt.Sprint(t.Partitions), fmt.Sprint(t.Offsets), config.HumanBytes(t.Size), fmt.Sprint(t.Groups), upTo, t.Result})
 	}
-	if slices.ContainsFunc(r.Topics, func(t restoredTopic) bool { return t.IsFinal }) {
+	if slices.ContainsFunc(r.Topics, func(t client.RestoredTopic) bool { return t.IsFinal }) {
 		fmt.Fprintf(w, "Backup %s\n", r.BackupID)
 	} else if len(rows) > 0 {
 		fmt.Fprintf(w, "Backup %s, checkpoint %d at %s\n", r.BackupID, r.Checkpoint, formatCheckpointTime(r.TimeMs))
@@ -302,7 +238,7 @@ func (r *restoreResult) printPlan(w io.Writer) error {
 func (r *restoreResult) listInexact() []string {
 	topicsByReason := make(map[string][]string)
 	for _, t := range r.Topics {
-		if t.isChanged() {
+		if t.IsChanged() {
 			topicsByReason[t.Inexact] = append(topicsByReason[t.Inexact], t.Topic)
 		}
 	}
@@ -341,7 +277,7 @@ func (o *backupRestore) await(cmd *cobra.Command, r *restoreResult) error {
 // A restoreWatch follows the topics of a restore.
 type restoreWatch struct {
 	stderr  io.Writer
-	pending map[string]*restoredTopic
+	pending map[string]*client.RestoredTopic
 	// A broker may not know of the request yet, so a topic counts as failed or gone only after nothing was in progress for settleTime.
 	settleTime   time.Duration
 	settledSince time.Time
@@ -354,10 +290,10 @@ type restoreWatch struct {
 
 func newRestoreWatch(stderr io.Writer, r *restoreResult, settleTime time.Duration) *restoreWatch {
 	w := &restoreWatch{
-		stderr: stderr, pending: make(map[string]*restoredTopic), settleTime: settleTime, printed: make(map[string]bool), loggedAt: time.Now(),
+		stderr: stderr, pending: make(map[string]*client.RestoredTopic), settleTime: settleTime, printed: make(map[string]bool), loggedAt: time.Now(),
 	}
 	for i, t := range r.Topics {
-		if t.isChanged() {
+		if t.IsChanged() {
 			w.pending[t.Topic] = &r.Topics[i]
 			w.total += t.Size
 		}
@@ -371,7 +307,7 @@ func (w *restoreWatch) poll(ctx context.Context, adm client.Client) error {
 		return err
 	}
 	for _, t := range w.pending {
-		t.Result = resultCanceled // unless the status has it
+		t.Result = client.RestoreCanceled // unless the status has it
 	}
 	left, isRunning := int64(0), false
 	for _, s := range status.Restores {
@@ -426,7 +362,7 @@ func (r *restoreResult) reportOutcome(w io.Writer) error {
 			restored++
 		case client.RestoreFailed:
 			failed = append(failed, t.Problems...)
-		case resultCanceled:
+		case client.RestoreCanceled:
 			gone = append(gone, t.Topic)
 		}
 		if t.LostOffsets > 0 {
@@ -454,7 +390,7 @@ func (r *restoreResult) reportOutcome(w io.Writer) error {
 func (r *restoreResult) printRetention(w io.Writer) {
 	var commands []string
 	for _, t := range r.Topics {
-		if len(t.Retention) > 0 && (t.Result == client.RestoreDone || t.Result == resultRestoring) {
+		if len(t.Retention) > 0 && (t.Result == client.RestoreDone || t.Result == client.RestoreRunning) {
 			commands = append(commands, fmt.Sprintf("jocko config set topic %s %s", t.Topic, strings.Join(t.Retention, " ")))
 		}
 	}

@@ -62,7 +62,7 @@ func TestSchemas(t *testing.T) {
 		}},
 		{"backup list --checkpoints", []bucketCheckpoint{{}}},
 		{"backup restore", restoreResult{
-			Topics: []restoredTopic{{Retention: []string{"retention.ms=1"}, Problems: []string{"why"}}}, Notes: []string{"what"}, Blockers: []string{"why"},
+			Topics: []client.RestoredTopic{{Retention: []string{"retention.ms=1"}, Problems: []string{"why"}}}, Notes: []string{"what"}, Blockers: []string{"why"},
 		}},
 		{"topic list", []client.TopicSummary{{
 			Topic: "t", ID: "id", Partitions: 3, Replicas: 1,
