@@ -123,3 +123,17 @@ test("the live tail accounts for every record", async (t) => {
   await tab.scope.getByRole("link", { name: /–299999$/ }).click();
   await tab.see("Page 1");
 });
+
+test("paging through a preview does not submit its dialog", async (t) => {
+  await shell("jocko topic create paged --partitions 21 && echo kept | jocko produce paged");
+  const tab = await Tab.open(t, process.env.CONSOLE_URL);
+  const changes = [];
+  tab.page.on("request", (r) => r.url().endsWith("/api/topics/trim") && changes.push(r.postData()));
+  await tab.go("topics/paged");
+  await tab.click("Trim");
+  await tab.fill({ "Delete records before": "The end" });
+  await tab.click("Next");
+  await tab.page.waitForTimeout(500);
+  assert.deepEqual(changes, []);
+  await tab.see("11–20 of 21");
+});

@@ -169,7 +169,9 @@ function Failure({ error, retry, needs }: { error: ApiError; retry(): void; need
   return (
     <Notice tone="critical">
       <span>{describeError(error)}</span>
-      <button onClick={retry}>Retry</button>
+      <button type="button" onClick={retry}>
+        Retry
+      </button>
     </Notice>
   );
 }
@@ -321,7 +323,9 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
                   aria-sort={c.title === order.title ? (order.sign > 0 ? "ascending" : "descending") : undefined}
                 >
                   {c.sort ? (
-                    <button onClick={() => sortBy(c)}>{c.title}</button>
+                    <button type="button" onClick={() => sortBy(c)}>
+                      {c.title}
+                    </button>
                   ) : (
                     <span class={c.kind === "actions" ? "hidden" : ""}>{c.title}</span>
                   )}
@@ -348,10 +352,10 @@ export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
             {formatCount(page * pageRows + 1)}–{formatCount(Math.min((page + 1) * pageRows, rows.length))} of{" "}
             {formatCount(rows.length)}
           </span>
-          <button disabled={page === 0} onClick={() => setPage(page - 1)}>
+          <button type="button" disabled={page === 0} onClick={() => setPage(page - 1)}>
             Previous
           </button>
-          <button disabled={page === last} onClick={() => setPage(page + 1)}>
+          <button type="button" disabled={page === last} onClick={() => setPage(page + 1)}>
             Next
           </button>
         </div>
