@@ -111,7 +111,7 @@ func TestWebConsoleMirrors(t *testing.T) {
 	f.runBrowser("mirrors.test.js", "CONSOLE_URL="+f.startConsole(), "SOURCE="+source)
 }
 
-// TestWebConsoleBackup shows an online backup in a directory.
+// TestWebConsoleBackup restores topics from an online backup in a directory.
 func TestWebConsoleBackup(t *testing.T) {
 	t.Parallel()
 	f := newConsoleFixture(t)
@@ -119,7 +119,7 @@ func TestWebConsoleBackup(t *testing.T) {
 	options := brokers.Options{Dir: t.TempDir(), Config: map[string]string{"remote.storage.url": "file://" + bucket}}
 	f.connect(newMigration(t).start(brokers.Jocko, options).Addr)
 	f.addNumbers()
-	f.runBrowser("backup.test.js", "CONSOLE_URL="+f.startConsole(), "BUCKET="+bucket)
+	f.runBrowser("backup.test.js", "CONSOLE_URL="+f.startConsole(), "READ_ONLY_URL="+f.startConsole("--read-only"), "BUCKET="+bucket)
 }
 
 // TestWebConsoleSingleSignOn logs in through oidc-provider, in a broker's console and in `jocko console`. The provider's

@@ -1,13 +1,19 @@
 package console
 
 import (
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -19,6 +25,163 @@ func TestBackup(t *testing.T) {
 		c := newClusterConsole(t, cluster)
 		awaitText(t, c, "/api/backup", `"topic_count":1`)
 		awaitText(t, c, "/api/topics/undo?topic=orders", "jocko backup restore --topic orders")
+	})
+}
+
+func TestBackupOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterConsole(t, jockotest.StartCluster(t, 1))
+		if status := callAPI[backupView](t, c, "GET /api/backup", ""); status.State != client.BackupOff || !status.IsSupported {
+			t.Errorf("got %+v, want a backup that is supported and off", status)
+		}
+		expect(t, send(c, "GET /api/backup/contents", ""), 400, "the backup is off")
+	})
+}
+
+// backupFixture is a broker with ACLs and a backup, from which the topic orders with one record has been deleted.
+type backupFixture struct {
+	t       *testing.T
+	console *Console
+	addr    string
+	options Options
+	bucket  string
+	admin   string // the cookie of a super user
+	deleted deletedTopic
+}
+
+func newBackupFixture(t *testing.T) *backupFixture {
+	f := &backupFixture{t: t, bucket: filepath.Join(t.TempDir(), "bucket")}
+	if err := os.Mkdir(f.bucket, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	b := jockotest.Start(t, jockotest.User("admin", "secret"), jockotest.User("app", "secret"), jockotest.Authorizer("User:admin"),
+		jockotest.Config("backup.interval.ms", "10000"), jockotest.Config("remote.storage.url", "file:///"+filepath.ToSlash(f.bucket)))
+	f.addr = b.Addr()
+	f.options = Options{Mechanisms: []string{"PLAIN"}, Client: []kgo.Opt{kgo.Dialer(b.Dial)}}
+	f.console = newConsole(t, f.addr, f.options)
+	f.admin = logInAs(f.console, "PLAIN", "admin", "secret")
+	f.createOrders("old")
+	time.Sleep(30 * time.Second)
+	expect(t, f.post("topics/delete", `{"topic":"orders"}`), 200, "{}")
+
+	contents := callAPI[backupContents](t, f.console, "GET /api/backup/contents", "", "Cookie", f.admin)
+	if len(contents.DeletedTopics) != 1 || len(contents.Checkpoints) == 0 || !contents.Checkpoints[0].IsExact {
+		t.Fatalf("got %+v, want one deleted topic and an exact checkpoint", contents)
+	}
+	f.deleted = contents.DeletedTopics[0]
+	return f
+}
+
+// post sends a request as the super user.
+func (f *backupFixture) post(path, body string) *httptest.ResponseRecorder {
+	return send(f.console, "POST /api/"+path, body, "Cookie", f.admin)
+}
+
+func (f *backupFixture) createOrders(value string) {
+	f.t.Helper()
+	expect(f.t, f.post("topics/create", `{"topic":"orders"}`), 200, "")
+	expect(f.t, f.post("records/produce", `{"topic":"orders","record":{"value":"`+value+`"}}`), 200, "")
+}
+
+// allow gives the user app a permission.
+func (f *backupFixture) allow(operation, kind, name string) {
+	f.t.Helper()
+	expect(f.t, f.post("acls/create", fmt.Sprintf(`[{"principal":"User:app","permission":"allow","operation":%q,"resource_type":%q,`+
+		`"resource_name":%q,"pattern_type":"literal","host":"*"}]`, operation, kind, name)), 200, "")
+	synctest.Wait()
+}
+
+// expectRestored checks that a topic's restore finishes, and that the topic has the record of the deleted topic.
+func (f *backupFixture) expectRestored(topic string) {
+	f.t.Helper()
+	time.Sleep(30 * time.Second)
+	expect(f.t, f.post("backup/progress", `{"topics":["`+topic+`"]}`), 200, `"state":"restored"`)
+	expect(f.t, f.post("records/read", `{"topic":"`+topic+`","from":"oldest"}`), 200, `"old"`)
+}
+
+func TestRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBackupFixture(t)
+		if d := f.deleted; d.Topic != "orders" || d.Offsets != 1 || !d.IsFinal {
+			t.Errorf("got %+v, want orders as it was at its deletion", d)
+		}
+		expect(t, f.post("backup/restore", `{}`), 400, "either one topic or all")
+		expect(t, f.post("backup/restore", `{"topic":"orders","all":true}`), 400, "either one topic or all")
+
+		request := `{"topic":"` + f.deleted.ID + `"}`
+		expect(t, f.post("backup/plan-restore", request), 200, `"result":"planned"`)
+		expect(t, f.post("backup/progress", `{"topics":["orders"]}`), 200, "[]")
+		expect(t, f.post("backup/restore", request), 200, `"result":"restoring"`)
+		f.expectRestored("orders")
+		expect(t, f.post("backup/plan-restore", request), 200, `"result":"unchanged"`)
+
+		contents := callAPI[backupContents](t, f.console, "GET /api/backup/contents", "", "Cookie", f.admin)
+		checkpoint := fmt.Sprintf(`"backup_id":%q,"checkpoint":"%d"`, contents.BackupID, contents.Checkpoints[0].Number)
+		expect(t, f.post("backup/plan-restore", `{"all":true,"skip_existing":true,`+checkpoint+`}`), 200, `"result":"skipped"`)
+		expect(t, f.post("backup/restore", `{"topic":"orders","new_name":"copy",`+checkpoint+`}`), 200, `"result":"restoring"`)
+		f.expectRestored("copy")
+	})
+}
+
+func TestRestoreFollowsACLs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBackupFixture(t)
+		f.createOrders("new")
+		app := logInAs(f.console, "PLAIN", "app", "secret")
+		check := func(request, body string, status int, text string) {
+			t.Helper()
+			expect(t, send(f.console, request, body, "Cookie", app), status, text)
+		}
+		restore := `{"topic":"` + f.deleted.ID + `"}`
+		replace := `{"topic":"` + f.deleted.ID + `","new_name":"orders","replace":true}`
+		check("GET /api/backup/contents", "", 403, "CLUSTER_AUTHORIZATION_FAILED")
+		check("POST /api/backup/progress", `{"topics":["orders"]}`, 403, "CLUSTER_AUTHORIZATION_FAILED")
+
+		f.allow("describe", "cluster", "kafka-cluster")
+		check("GET /api/backup/contents", "", 200, `"deleted_topics":[]`)
+		f.allow("describe", "topic", "orders")
+		check("GET /api/backup/contents", "", 200, f.deleted.ID)
+		check("POST /api/backup/plan-restore", restore, 403, "CLUSTER_AUTHORIZATION_FAILED")
+		check("POST /api/backup/restore", restore, 403, "CLUSTER_AUTHORIZATION_FAILED")
+
+		f.allow("alter", "cluster", "kafka-cluster")
+		check("POST /api/backup/plan-restore", restore, 200, `"name_taken":true,"may_replace":false`)
+		check("POST /api/backup/restore", restore, 200, "has been written to")
+		check("POST /api/backup/restore", replace, 403, "TOPIC_AUTHORIZATION_FAILED")
+
+		f.allow("delete", "topic", "orders")
+		check("POST /api/backup/plan-restore", restore, 200, `"name_taken":true,"may_replace":true`)
+		check("POST /api/backup/restore", replace, 200, "replaced_id")
+		f.expectRestored("orders")
+	})
+}
+
+func TestReadOnlyConsoleRestoresNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBackupFixture(t)
+		f.options.ReadOnly = true
+		c := newConsole(t, f.addr, f.options)
+		admin := logInAs(c, "PLAIN", "admin", "secret")
+		expect(t, send(c, "GET /api/backup/contents", "", "Cookie", admin), 200, f.deleted.ID)
+		expect(t, send(c, "POST /api/backup/plan-restore", `{"topic":"orders"}`, "Cookie", admin), 200, `"result":"planned"`)
+		expect(t, send(c, "POST /api/backup/restore", `{"topic":"orders"}`, "Cookie", admin), 403, "read-only")
+		expect(t, send(c, "POST /api/backup/progress", `{"topics":["orders"]}`, "Cookie", admin), 200, "[]")
+	})
+}
+
+func TestDeletionWarnsOfUnsavedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBackupFixture(t)
+		f.createOrders("saved")
+		time.Sleep(30 * time.Second)
+		if err := errors.Join(os.RemoveAll(f.bucket), os.WriteFile(f.bucket, nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, f.post("records/produce", `{"topic":"orders","record":{"value":"unsaved"}}`), 200, "")
+		got := callAPI[deletionResult](t, f.console, "POST /api/topics/delete", `{"topic":"orders"}`, "Cookie", f.admin)
+		if !strings.Contains(got.Warning, "could not be backed up") || !strings.Contains(got.Undo, "the records up to") {
+			t.Errorf("got %+v, want a warning and the time up to which the backup has the records", got)
+		}
 	})
 }
 

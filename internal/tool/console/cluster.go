@@ -112,17 +112,3 @@ func sumEndOffsets(ctx context.Context, c *call) ([]endOffsetSum, error) {
 func listMirrors(ctx context.Context, c *call) ([]client.Mirror, error) {
 	return client.ListMirrorsIfSupported(ctx, c.adm)
 }
-
-func describeBackup(ctx context.Context, c *call) (*client.BackupStatus, error) {
-	return client.ReadBackupStatusIfSupported(ctx, c.adm)
-}
-
-// deletionUndo has a result of client.DescribeUndo, or none.
-type deletionUndo struct {
-	Text string `json:"text"`
-}
-
-func describeUndo(ctx context.Context, c *call) (deletionUndo, error) {
-	topic := c.param("topic")
-	return deletionUndo{client.DescribeUndo(ctx, c.adm, []string{topic})[topic].Expected}, nil
-}

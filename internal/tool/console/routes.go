@@ -76,7 +76,12 @@ func (c *Console) routes() []route {
 		post("transactions/terminate", change, terminateTransaction),
 
 		get("mirrors", adminRead, listMirrors),
+
 		get("backup", adminRead, describeBackup),
+		get("backup/contents", adminRead, listBackupContents),
+		post("backup/plan-restore", adminRead, planRestore),
+		post("backup/restore", change, beginRestore),
+		post("backup/progress", adminRead, describeRestores),
 
 		get("users", adminRead, listUsers),
 		post("users/set", change, setUser),

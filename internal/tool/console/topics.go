@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -204,10 +205,30 @@ func alterTopic(ctx context.Context, c *call, in topicChange) (*changeResult, er
 	return &changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
 }
 
-func deleteTopic(ctx context.Context, c *call, in topicChange) (*changeResult, error) {
+// deletionTimeout replaces brokerTimeout for a deletion, because the controller spends at most half of the request's timeout
+// on backing up the topic's last records.
+const deletionTimeout = 20 * time.Second
+
+// deletionResult is empty unless the topic was deleted although its last records could not be backed up.
+type deletionResult struct {
+	Warning string `json:"warning,omitempty"` // from the controller
+	Undo    string `json:"undo,omitempty"`    // what a restore still brings back
+}
+
+func deleteTopic(ctx context.Context, c *call, in topicChange) (*deletionResult, error) {
 	if _, err := parseTopicChange(in); err != nil {
 		return nil, err
 	}
-	deleted, err := c.adm.DeleteTopic(ctx, in.Topic)
-	return &changeResult{}, client.WithMessage(err, deleted.ErrMessage)
+	topics := []string{in.Topic}
+	undo := client.DescribeUndo(ctx, c.adm, topics)[in.Topic] // The status no longer has the topic after its deletion.
+	adm := client.Wrap(c.adm.Wire)
+	adm.SetTimeoutMillis(int32(deletionTimeout.Milliseconds()))
+	failed, warnings, err := client.DeleteTopics(ctx, adm, topics)
+	if err = cmp.Or(err, failed[in.Topic]); err != nil {
+		return nil, err
+	}
+	if warnings[in.Topic] == "" {
+		return &deletionResult{}, nil
+	}
+	return &deletionResult{Warning: warnings[in.Topic], Undo: undo.IfUnsaved}, nil
 }

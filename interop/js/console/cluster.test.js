@@ -261,6 +261,13 @@ for (const via of ["console", "command"]) {
   });
 }
 
+test("backup is off", async (t) => {
+  const tab = await Tab.open(t, url, "admin");
+  await tab.click("Backup");
+  await tab.see("The backup is off", "remote.storage.url");
+  await tab.check("backup-off");
+});
+
 test("restricted user", async (t) => {
   const tab = await Tab.open(t, url, "reader"); // may only read the topic numbers
   await tab.see("Cluster health needs DESCRIBE", "Not checked for lack of permissions");
@@ -275,7 +282,7 @@ test("restricted user", async (t) => {
     const response = await tab.page.request.post(url + "api/" + path, { data });
     assert.match(await response.text(), /AUTHORIZATION_FAILED/);
   }
-  for (const view of ["topics/orders", "topics/numbers/configs", "groups/billing", "disks", "security/users", "security/acls", "security/quotas"]) {
+  for (const view of ["topics/orders", "topics/numbers/configs", "groups/billing", "disks", "backup", "security/users", "security/acls", "security/quotas"]) {
     await tab.go(view);
     await tab.see("You do not have access to this");
   }

@@ -23,6 +23,7 @@ test("Apache Kafka", async (t) => {
   await tab.seeRows("Offsets", [4], [["120"]]);
   for (const [view, text] of [
     ["topics/smoke/configs", "cleanup.policy"], ["groups", "billing"], ["disks", "Other files"], ["transactions", "No transactions yet"],
+    ["backup", "This cluster has no online backup"],
     ["security/users", "No users to show"], ["security/acls", "Authorization is not enabled"], ["security/quotas", "No quotas to show"],
   ]) {
     await tab.go(view);

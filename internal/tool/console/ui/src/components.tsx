@@ -15,6 +15,12 @@ export function Name({ text }: { text: string }) {
   return text.trim() === "" ? <code>{JSON.stringify(text)}</code> : <bdi class="name">{escapeText(text)}</bdi>;
 }
 
+/** Shows a sentence from the cluster, in which backticks enclose commands. */
+export function Message({ text }: { text: string }) {
+  const parts = escapeText(text).split("`");
+  return <span>{parts.map((part, i) => (i % 2 ? <code>{part}</code> : part))}</span>;
+}
+
 export function TopicLink({ topic }: { topic: string }) {
   return (
     <a href={href(["topics", topic])}>

@@ -139,6 +139,9 @@ interface ChangeFormProps extends ChangeProps, Children {
   command: CommandLine;
   /** Makes the change. If it returns a message, the dialog stays open to show it. */
   apply(): Promise<ComponentChildren | void>;
+  /** Shows what apply returns as it is, instead of in a notice. */
+  hasOwnResult?: boolean;
+  wide?: boolean;
   destructive?: boolean;
   /** A name that the user must type first. */
   confirm?: string;
@@ -154,11 +157,12 @@ export function ChangeForm(props: ChangeFormProps) {
     if (result) setMessage(result);
     else props.close();
   });
+  const result = props.hasOwnResult ? message : <Notice>{message}</Notice>;
   const blocked = props.disabled || (props.confirm !== undefined && typed !== props.confirm);
   return (
-    <Dialog title={props.title} busy={action.busy} close={props.close}>
+    <Dialog title={props.title} wide={props.wide} busy={action.busy} close={props.close}>
       {message ? (
-        <Notice>{message}</Notice>
+        result
       ) : (
         <form class="stack" onSubmit={action.start}>
           {props.children}

@@ -6,6 +6,7 @@ import type { SessionState } from "./types";
 import { Badge, Card, describeError, Empty, Load, Name, Notice, Page, SessionContext } from "./components";
 import { Field, useAction, useForm } from "./forms";
 import { HealthBanner, HealthContext, usePollHealth } from "./health";
+import { Backup } from "./pages/backup";
 import { Broker, Brokers } from "./pages/brokers";
 import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
@@ -34,6 +35,7 @@ const sections: [path: string, title: string, icon: string][] = [
   ["transactions", "Transactions", "M4 8h15l-4-4M20 16H5l4 4"],
   ["mirrors", "Mirrors", "M9 9h11v11H9zM5 15H4V4h11v1"],
   ["disks", "Disks", "M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0"],
+  ["backup", "Backup", "M3 4h18v5H3zM5 9v11h14V9M10 13h4"],
   ["security", "Security", "M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6z"],
 ];
 
@@ -66,6 +68,8 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
       return <Mirrors />;
     case "disks":
       return <Disks />;
+    case "backup":
+      return <Backup />;
     case "security":
       return <Security tab={name} />;
   }

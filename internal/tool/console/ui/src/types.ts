@@ -39,7 +39,8 @@ export interface GetRoutes {
   "groups/describe": PartialResponse<Group>;
   "transactions": PartialResponse<TransactionList>;
   "mirrors": Mirror[];
-  "backup": BackupStatus;
+  "backup": BackupView;
+  "backup/contents": BackupContents;
   "users": User[];
   "acls": ACLEntry[];
   "quotas": Quotas[];
@@ -60,7 +61,7 @@ export interface PostRoutes {
   "topics/trim": { request: TrimOffsets; response: Trim[] };
   "topics/create": { request: TopicChange; response: ChangeResult };
   "topics/alter": { request: TopicChange; response: ChangeResult };
-  "topics/delete": { request: TopicChange; response: ChangeResult };
+  "topics/delete": { request: TopicChange; response: DeletionResult };
   "records/read": { request: RecordQuery; response: RecordPage };
   "records/tail": { request: TailQuery; response: TailStep };
   "records/wait": { request: TailQuery; response: {} };
@@ -76,6 +77,9 @@ export interface PostRoutes {
   "groups/reset": { request: GroupOffsets; response: OffsetReset[] };
   "groups/delete": { request: GroupName; response: ChangeResult };
   "transactions/terminate": { request: TransactionStart; response: ChangeResult };
+  "backup/plan-restore": { request: RestoreRequest; response: RestorePreview };
+  "backup/restore": { request: RestoreRequest; response: RestorePlan };
+  "backup/progress": { request: RestoredTopics; response: RestoreStatus[] };
   "users/set": { request: UserChange; response: GeneratedPassword };
   "users/delete": { request: UserDeletion; response: ChangeResult };
   "acls/create": { request: ACLEntry[]; response: ChangeResult };
@@ -93,7 +97,14 @@ export interface ACLEntry {
   host: string;
 }
 
-export interface BackupStatus {
+export interface BackupContents {
+  backup_id: string;
+  checkpoints: CheckpointView[];
+  deleted_topics: DeletedTopic[];
+  notes: string[];
+}
+
+export interface BackupView {
   state: string;
   url: string;
   backup_id: string;
@@ -111,6 +122,7 @@ export interface BackupStatus {
   requests_per_month: Int64;
   versioned: boolean;
   restores: RestoreStatus[];
+  supported: boolean;
 }
 
 export interface BalanceBlocked {
@@ -202,6 +214,12 @@ export interface ChangeResult {
   warning?: string;
 }
 
+export interface CheckpointView {
+  number: Int64;
+  time_ms: Int64;
+  exact: boolean;
+}
+
 export interface Cluster {
   cluster_id: string;
   controller: number;
@@ -251,10 +269,26 @@ export interface Credentials {
   password: string;
 }
 
+export interface DeletedTopic {
+  topic: string;
+  id: string;
+  complete_ms: Int64;
+  at_deletion: boolean;
+  inexact?: string;
+  partitions: number;
+  offsets: Int64;
+  size: Int64;
+}
+
 export interface Deletion {
   subject: string;
   version: number;
   permanent: boolean;
+}
+
+export interface DeletionResult {
+  warning?: string;
+  undo?: string;
 }
 
 export interface DeletionUndo {
@@ -860,6 +894,46 @@ export interface ResetQuery {
   value: string;
 }
 
+export interface RestorePlan {
+  backup_id: string;
+  checkpoint: Int64;
+  time_ms: Int64;
+  topics: RestoredTopic[];
+  acls: number;
+  quotas: number;
+  notes?: string[];
+  blockers?: string[];
+  created_acls?: string[];
+  running_groups?: string[];
+  streams_applications?: string[];
+}
+
+export interface RestorePreview {
+  backup_id: string;
+  checkpoint: Int64;
+  time_ms: Int64;
+  topics: RestoredTopic[];
+  acls: number;
+  quotas: number;
+  notes?: string[];
+  blockers?: string[];
+  created_acls?: string[];
+  running_groups?: string[];
+  streams_applications?: string[];
+  name_taken: boolean;
+  may_replace: boolean;
+}
+
+export interface RestoreRequest {
+  topic: string;
+  all: boolean;
+  backup_id: string;
+  checkpoint: string;
+  new_name: string;
+  replace: boolean;
+  skip_existing: boolean;
+}
+
 export interface RestoreStatus {
   topic: string;
   state: string;
@@ -868,6 +942,27 @@ export interface RestoreStatus {
   size: Int64;
   lost_offsets: Int64;
   problems?: string[];
+}
+
+export interface RestoredTopic {
+  topic: string;
+  source: string;
+  result: string;
+  complete_ms: Int64;
+  partitions: number;
+  offsets: Int64;
+  size: Int64;
+  groups: number;
+  original_retention?: string[];
+  lost_offsets: Int64;
+  problems?: string[];
+  at_deletion: boolean;
+  inexact?: string;
+  replaced_id?: string;
+}
+
+export interface RestoredTopics {
+  topics: string[];
 }
 
 export interface RetentionOffsetRange {

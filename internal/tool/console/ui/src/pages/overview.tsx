@@ -29,7 +29,7 @@ import type {
   HealthCause,
   NodeView,
 } from "../types";
-import { Backup } from "./backup";
+import { BackupSummary } from "./backup";
 import { BrokerState } from "./brokers";
 import { Connect } from "./connect";
 
@@ -48,7 +48,7 @@ export function Overview() {
       <Charts />
       <Findings diagnosis={diagnosis} causes={health?.causes ?? []} />
       <Brokers />
-      <Backup />
+      <BackupSummary />
       <Moves moves={useMoves()} />
     </Page>
   );

@@ -1,6 +1,6 @@
 import { useContext, useState } from "preact/hooks";
 import { post, useApi, useRowDetails, type Resource } from "../api";
-import type { ConfigView, Partition, Topic, TopicChange, TopicSizes, TopicView } from "../types";
+import type { ConfigView, DeletionResult, Partition, Topic, TopicChange, TopicSizes, TopicView } from "../types";
 import { HistoryCharts, useHistory } from "../chart";
 import {
   Badge,
@@ -11,6 +11,7 @@ import {
   describeError,
   Empty,
   Load,
+  Message,
   Notice,
   Page,
   Stats,
@@ -43,7 +44,7 @@ import { MovePartition } from "./topics/move";
 import { TrimRecords } from "./topics/trim";
 
 /** Sends a topic change and returns the broker's warning, if any. */
-async function changeTopic(action: "create" | "alter" | "delete", change: Partial<TopicChange>) {
+async function changeTopic(action: "create" | "alter", change: Partial<TopicChange>) {
   return (await post(`topics/${action}`, change)).warning;
 }
 
@@ -213,6 +214,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
   const detail = useApi("topics/partitions", 3000, { topic });
   const sizes = useApi("topics/sizes", 10_000, { topic });
   const [recordsVersion, setRecordsVersion] = useState(0);
+  const [unsaved, setUnsaved] = useState<DeletionResult>();
   const reloadRecords = () => {
     setRecordsVersion(recordsVersion + 1);
     detail.reload();
@@ -230,13 +232,18 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
       <ChangeButton label="Trim" needs="trim" done={reloadRecords}>
         {(close) => <TrimRecords topic={topic} partitions={partitions} close={close} />}
       </ChangeButton>
-      <ChangeButton label="Delete" needs="delete_topic">
-        {(close) => <DeleteTopic topic={topic} close={close} />}
+      <ChangeButton label="Delete" needs="delete_topic" done={detail.reload}>
+        {(close) => <DeleteTopic topic={topic} warn={setUnsaved} close={close} />}
       </ChangeButton>
     </>
   );
   return (
     <Page title={topic} parent={["Topics", "topics"]} actions={actions}>
+      {unsaved && (
+        <Notice tone="warning">
+          <Message text={["The topic was deleted.", unsaved.warning, unsaved.undo].join(" ")} />
+        </Notice>
+      )}
       <MirroredNotice topic={topic} />
       <Card>
         <Load resource={detail}>{(d) => <TopicStats topic={topic} partitions={d.partitions} sizes={sizes} />}</Load>
@@ -484,8 +491,14 @@ function AddPartitions({ topic, count, close }: { topic: string; count: number }
   );
 }
 
-function DeleteTopic({ topic, close }: { topic: string } & ChangeProps) {
+/** Deletes a topic and leaves its page. If the controller warns, it calls warn instead, because the dialog closes with the topic. */
+function DeleteTopic({ topic, warn, close }: { topic: string; warn(result: DeletionResult): void } & ChangeProps) {
   const undo = useApi("topics/undo", 0, { topic }).data?.text;
+  async function apply() {
+    const result = await post("topics/delete", { topic });
+    if (result.warning) warn(result);
+    else location.assign(href(["topics"]));
+  }
   return (
     <ChangeForm
       title="Delete topic"
@@ -493,10 +506,14 @@ function DeleteTopic({ topic, close }: { topic: string } & ChangeProps) {
       destructive
       confirm={topic}
       command={{ name: "topic delete", args: [topic] }}
-      apply={() => changeTopic("delete", { topic }).then(() => location.assign(href(["topics"])))}
+      apply={apply}
     >
       <p>This {undo ? "deletes" : "permanently deletes"} the topic and all of its records.</p>
-      {undo && <p>{undo.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part))}</p>}
+      {undo && (
+        <p>
+          <Message text={undo} />
+        </p>
+      )}
     </ChangeForm>
   );
 }
