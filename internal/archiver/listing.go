@@ -29,6 +29,10 @@ func (a *Archiver) list(ctx context.Context) (*result, error) {
 		return res, nil
 	}
 	own := backups[i]
+	own.Checkpoints = slices.DeleteFunc(own.Checkpoints, func(n archive.Name) bool { return isForeign(img.Backup(), n) })
+	if len(own.Checkpoints) == 0 { // A clone of this cluster has written all of them, which the status reports.
+		return res, nil
+	}
 	for _, n := range slices.Backward(own.Checkpoints) {
 		res.Checkpoints = append(res.Checkpoints, describeName(n))
 	}

@@ -43,8 +43,12 @@ func (p *plan) planReplacement(in *inspection, t *target) {
 	for _, id := range listPartitions(t.local) {
 		t.ReplacedOffsets += in.partitions[id].End - in.partitions[id].Start
 	}
-	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, with %d offsets, is backed up and then deleted; "+
-		"`jocko backup restore --topic %s --as NAME` brings back its records", t.ReplacedOffsets, t.local.ID))
+	size := fmt.Sprint(t.ReplacedOffsets, " offsets")
+	if t.ReplacedOffsets == 1 {
+		size = "1 offset"
+	}
+	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, which has %s, is backed up and then deleted; "+
+		"`jocko backup restore --topic %s --as NAME` brings back its records", size, t.local.ID))
 }
 
 func (t *target) isReplacing() bool { return t.ReplacedId != metadata.TopicID{} }

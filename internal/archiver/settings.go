@@ -22,7 +22,7 @@ func (p *plan) planSettings() {
 	c := p.checkpoint
 	if !p.restoresAll() {
 		// A topic that returns to its own cluster under its old name is still covered by that cluster's ACLs.
-		mayLackACLs := !isOwn || p.req.NewName != ""
+		mayLackACLs := !isOwn || slices.ContainsFunc(p.targets, func(t *target) bool { return t.Name != t.SourceName })
 		if len(c.ACLs) > 0 && mayLackACLs {
 			p.note("ACLs are restored only together with all topics, so check who may use the restored ones")
 		}

@@ -130,7 +130,7 @@ func (a *Archiver) Describe(ctx context.Context, topics []string) protocol.Descr
 		t := img.Topic(name)
 		if _, isRepeated := completeMs[name]; t != nil && !isRepeated {
 			completeMs[name] = findCompleteMs(img, t)
-			if a.isIncluded(img, t) {
+			if a.isIncluded(img, t) && !isLate(img, t) {
 				s.IncludedTopics = append(s.IncludedTopics, name)
 			}
 			if img.RestoreState(t.ID) == metadata.RestoreDone {
@@ -163,6 +163,12 @@ func findCompleteMs(img *metadata.Image, t *metadata.Topic) int64 {
 		}
 	}
 	return r.TimeMs
+}
+
+// isLate reports whether the newest checkpoint lacks records that a topic had at that checkpoint's time.
+func isLate(img *metadata.Image, t *metadata.Topic) bool {
+	b := img.Backup()
+	return b != nil && slices.ContainsFunc(b.LateTopics, func(late protocol.BackupRecordLateTopic) bool { return late.TopicId == t.ID })
 }
 
 func describeRestore(in *inspection, r *protocol.RestoreRecord) restoreStatus {

@@ -895,7 +895,7 @@ type DescribeClusterResponseBackupStatus struct {
 	// After backup.retention.ms was lowered, checkpoints are still kept for GraceRetentionMs until GraceUntilMs. Both are 0 otherwise.
 	GraceRetentionMs int64 // v0+, tag 0
 	GraceUntilMs     int64 // v0+, tag 1
-	// Those of BackupTopics that are being backed up, and so get a final checkpoint before their deletion.
+	// Those of BackupTopics that are being backed up and are not late, so that a deletion can be expected to upload the rest.
 	IncludedTopics []string // v0+, tag 2
 }
 

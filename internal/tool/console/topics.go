@@ -205,8 +205,8 @@ func alterTopic(ctx context.Context, c *call, in topicChange) (*changeResult, er
 	return &changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
 }
 
-// deletionTimeout replaces brokerTimeout for a deletion, because the controller spends at most half of the request's timeout
-// on backing up the topic's last records.
+// deletionTimeout replaces brokerTimeout for a deletion, because the controller first spends up to 15 seconds on backing up the
+// topic's last records.
 const deletionTimeout = 20 * time.Second
 
 // deletionResult is empty unless the topic was deleted although its last records could not be backed up.
