@@ -28,7 +28,8 @@ func newTopicDelete() *cobra.Command {
 		Short: "Delete topics and all of their records",
 		Long: `Delete topics and all of their records. On a terminal, it first shows their sizes and the groups
 that are reading them, and prompts for confirmation. If the online backup is on, the cluster
-first uploads each topic's last records, and the command shows how to undo the deletion.`,
+first uploads each topic's last records, for which the command allows 15 seconds beyond --timeout.
+The command then shows how to undo the deletion.`,
 		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
@@ -43,27 +44,14 @@ first uploads each topic's last records, and the command shows how to undo the d
 				return err
 			}
 			var changes topicChanges
-			err := conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+			err := conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				undo := client.DescribeUndo(ctx, adm, topics)
-				var failed map[string]error
-				var warnings map[string]string
-				if confirmation.dryRun {
-					failed, err = client.CheckTopicDeletions(ctx, adm, topics)
-				} else {
-					failed, warnings, err = client.DeleteTopics(ctx, adm, topics)
+				if len(undo) > 0 && !confirmation.dryRun {
+					conn.timeout += client.LastUploadTime
 				}
-				for _, topic := range slices.Sorted(maps.Keys(failed)) {
-					if errors.Is(failed[topic], kerr.UnknownTopicOrPartition) && ifExists {
-						changes.add(topicChange{Topic: topic, Result: "missing"}, nil)
-						continue
-					}
-					change := topicChange{Topic: topic, Result: resultOf(confirmation.dryRun, "deleted"), Undo: undo[topic].Expected, Warning: warnings[topic]}
-					if change.Warning != "" {
-						change.Undo = undo[topic].IfUnsaved
-					}
-					changes.add(change, failed[topic])
-				}
-				return err
+				return conn.call(ctx, adm.Wire, func(ctx context.Context, adm client.Client) error {
+					return changes.deleteTopics(ctx, adm, topics, undo, ifExists, confirmation.dryRun)
+				})
 			})
 			if err != nil {
 				return err
@@ -78,6 +66,30 @@ first uploads each topic's last records, and the command shows how to undo the d
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
+}
+
+// deleteTopics deletes topics, and adds the outcome of each. It fails only if the request does.
+func (t *topicChanges) deleteTopics(ctx context.Context, adm client.Client, topics []string, undo map[string]client.Undo, ifExists, dryRun bool,
+) (err error) {
+	var failed map[string]error
+	var warnings map[string]string
+	if dryRun {
+		failed, err = client.CheckTopicDeletions(ctx, adm, topics)
+	} else {
+		failed, warnings, err = client.DeleteTopics(ctx, adm, topics)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(failed)) {
+		if errors.Is(failed[topic], kerr.UnknownTopicOrPartition) && ifExists {
+			t.add(topicChange{Topic: topic, Result: "missing"}, nil)
+			continue
+		}
+		change := topicChange{Topic: topic, Result: resultOf(dryRun, "deleted"), Undo: undo[topic].Expected, Warning: warnings[topic]}
+		if change.Warning != "" {
+			change.Undo = undo[topic].IfUnsaved
+		}
+		t.add(change, failed[topic])
+	}
+	return err
 }
 
 // describeTopicDeletion writes the size and the readers of each topic that exists, and returns the prompt.

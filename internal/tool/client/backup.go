@@ -126,6 +126,9 @@ func ReadBackupStatusIfSupported(ctx context.Context, adm Client) (*BackupStatus
 	return status, err
 }
 
+// LastUploadTime is how long the controller may upload the last records of a backed-up topic, before it deletes the topic.
+const LastUploadTime = 15 * time.Second
+
 // An Undo has two sentences on whether and how the deletion of a topic can be undone.
 type Undo struct {
 	// Expected is what to expect before the deletion.

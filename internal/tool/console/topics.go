@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -205,9 +204,8 @@ func alterTopic(ctx context.Context, c *call, in topicChange) (*changeResult, er
 	return &changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
 }
 
-// deletionTimeout replaces brokerTimeout for a deletion, because the controller first spends up to 15 seconds on backing up the
-// topic's last records.
-const deletionTimeout = 20 * time.Second
+// deletionTimeout replaces brokerTimeout for a deletion.
+const deletionTimeout = brokerTimeout + client.LastUploadTime
 
 // deletionResult is empty unless the topic was deleted although its last records could not be backed up.
 type deletionResult struct {
