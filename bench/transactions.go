@@ -30,6 +30,8 @@ type txnProducer struct {
 	done    int64  // committed
 	commits histogram
 	total   histogram // from begin to committed
+
+	lastCommit period // of the last successful EndTxn
 }
 
 // newTxnProducer returns a producer that sends nothing before Flush, so that one batch holds all of a transaction's
@@ -74,6 +76,7 @@ func (t *txnProducer) runTransaction(ctx context.Context) error {
 	if err := t.cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return err
 	}
+	t.lastCommit = period{flushed, time.Now()}
 	t.commits.add(int64(time.Since(flushed)))
 	t.total.add(int64(time.Since(began)))
 	t.seq += uint64(t.shape.records)

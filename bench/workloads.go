@@ -285,6 +285,10 @@ var workloads = []*workload{
 		ownBrokers: true, long: true, run: backupPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(50)},
 	},
 	{
+		name: "backup-commits", title: "EndTxn during checkpoints of 1,000 active partitions on three brokers (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupCommits, goals: []goal{lower("commit in cut max ms", 0, 0).atMost(100)},
+	},
+	{
 		name: "tier-read", title: "read evicted records from SeaweedFS, with 50 ms for each request (Jocko only)", placement: free,
 		ownBrokers: true, long: true, run: tierRead(throttle.Unbounded), goals: tierGoals,
 	},
