@@ -60,7 +60,7 @@ func (r *round) listOffsets() groupOffsets {
 
 // These are the reasons for which a topic is inexact although the cut is exact. See archive.Topic.Inexact.
 const (
-	flawLate       = "its upload was behind, so it lacks the last records before the checkpoint"
+	flawLate       = "a partition was unavailable or its upload was behind, so it may lack the last records before the checkpoint"
 	flawLacksStart = "records were deleted between the checkpoint's time and their upload, so a group may miss them"
 	flawMirrored   = "it belongs to a mirror, whose partitions and group offsets follow the source independently of each other"
 )

@@ -44,6 +44,9 @@ type cut struct {
 	// began and ended are the wall clock at those two times.
 	began, ended time.Time
 
+	// byLeader has the partitions that the round backs up, by their leader in before. It has an entry for each coordinator too.
+	byLeader map[metadata.BrokerID][]partitionID
+
 	// groups has the groups of each partition of __consumer_offsets that has responded.
 	groups map[int32][]group.Summary
 	// wasInterrupted means that a transaction was committed while the positions were being read.
@@ -155,16 +158,16 @@ func (c *cut) Call(ctx context.Context, to metadata.BrokerID, request protocol.M
 //
 // The starts must be read first. A group commits its offset before it deletes the records below that offset.
 func (c *cut) survey(ctx context.Context) {
-	byLeader := make(map[metadata.BrokerID][]partitionID)
+	c.byLeader = make(map[metadata.BrokerID][]partitionID)
 	for _, leader := range slices.Concat(listLeaders(c.before, txn.Topic), listLeaders(c.before, group.Topic)) {
-		byLeader[leader] = nil
+		c.byLeader[leader] = nil
 	}
 	for _, t := range c.round.listTopics(c.before) {
 		for i, id := range listPartitions(t) {
 			if leader := t.Partitions[i].Leader; leader == metadata.NoLeader {
 				c.problems[id] = noLeaderProblem
 			} else {
-				byLeader[leader] = append(byLeader[leader], id)
+				c.byLeader[leader] = append(c.byLeader[leader], id)
 			}
 		}
 	}
@@ -172,16 +175,16 @@ func (c *cut) survey(ctx context.Context) {
 	if c.round.deletion != nil {
 		template.CloseMs = int32(time.Until(c.round.deletion.reopenAt).Milliseconds())
 	}
-	c.readPositions(ctx, byLeader, template)
+	c.readPositions(ctx, c.byLeader, template)
 }
 
 // readEnds reads the ends of the surveyed partitions that selects accepts.
 func (c *cut) readEnds(ctx context.Context, selects func(partitionID, reading) bool) {
 	byLeader := make(map[metadata.BrokerID][]partitionID)
-	for _, t := range c.round.listTopics(c.before) {
-		for i, id := range listPartitions(t) {
+	for leader, ids := range c.byLeader {
+		for _, id := range ids {
 			if surveyed, isSurveyed := c.readings[id]; isSurveyed && selects(id, surveyed) {
-				byLeader[t.Partitions[i].Leader] = append(byLeader[t.Partitions[i].Leader], id)
+				byLeader[leader] = append(byLeader[leader], id)
 			}
 		}
 	}

@@ -86,9 +86,14 @@ func (u *uploader) findAndPin(id partitionID, req *protocol.ReadPositionsRequest
 	return p, nil
 }
 
-// keepPinned extends the pin of a round that still waits for the upload. The caller must hold uploader.mu.
-func (p *upload) keepPinned(round int64) {
-	if pin := p.writer.replica.Pin(); pin.Round == round && time.Until(pin.Until) < pinTime-time.Second {
+// keepPinned extends the pin of a round that still waits for the upload. If the partition has no pin, as on a leader that was elected after
+// the cut, it sets one at the cut's last stable offset. The caller must hold uploader.mu.
+func (p *upload) keepPinned(round int64, stable record.Offset) {
+	pin := p.writer.replica.Pin()
+	if !pin.IsActive() {
+		pin.Round, pin.CompactBelow = round, stable
+	}
+	if pin.Round == round && time.Until(pin.Until) < pinTime-time.Second {
 		pin.Until = time.Now().Add(pinTime)
 		p.writer.replica.SetPin(pin)
 	}

@@ -178,7 +178,7 @@ func (p *plan) add(v archive.TopicVersion) {
 	case 0:
 		t.Inexact = "its first upload had not finished, so it may lack records of any age"
 	default:
-		t.Inexact = "its upload was behind, so it may lack records from " + formatTime(t.CompleteMs) + " on"
+		t.Inexact = "a partition was unavailable or its upload was behind, so it may lack records from " + formatTime(t.CompleteMs) + " on"
 	}
 }
 

@@ -326,7 +326,7 @@ func (r *round) pollLeaders(ctx context.Context, pending []partitionID) error {
 		}
 		for _, id := range ids {
 			at := r.cut.readings[id]
-			req.Positions = append(req.Positions, protocol.UploadPartitionsRequestPosition{Start: at.Start, End: at.End, LastEpoch: at.LastEpoch})
+			req.Positions = append(req.Positions, protocol.UploadPartitionsRequestPosition{Start: at.Start, End: at.End, LastEpoch: at.LastEpoch, Stable: at.Stable})
 		}
 		g.Go(func() error { return r.pollLeader(ctx, leader, req) })
 	}

@@ -207,7 +207,7 @@ func (u *uploader) request(id partitionID, round, metadataIndex int64, at protoc
 		p.unpin(round)
 	} else {
 		position = p.lastTurn.restorable
-		p.keepPinned(round)
+		p.keepPinned(round, record.Offset(at.Stable))
 	}
 	if !isComplete && p.retry.allowsTurn() {
 		u.scheduleLocked(p)

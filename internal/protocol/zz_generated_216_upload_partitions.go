@@ -79,7 +79,7 @@ func (m *UploadPartitionsRequest) decode(d *Decoder, version int16) {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
-			m.Positions = decodeStructs(d, m.Positions, d.arrayLen(true, false, 21), version)
+			m.Positions = decodeStructs(d, m.Positions, d.arrayLen(true, false, 29), version)
 		default:
 			d.skipRest()
 		}
@@ -116,6 +116,8 @@ type UploadPartitionsRequestPosition struct {
 	End   int64 // v0+
 	// The leader epoch of the offset before End.
 	LastEpoch int32 // v0+
+	// The last stable offset, at which a new leader pins the partition.
+	Stable int64 // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -127,6 +129,7 @@ func (m *UploadPartitionsRequestPosition) encode(e *Encoder, _ int16) {
 	e.Int64(m.Start)
 	e.Int64(m.End)
 	e.Int32(m.LastEpoch)
+	e.Int64(m.Stable)
 	e.UVarint(0)
 }
 
@@ -134,6 +137,7 @@ func (m *UploadPartitionsRequestPosition) decode(d *Decoder, _ int16) {
 	m.Start = d.Int64()
 	m.End = d.Int64()
 	m.LastEpoch = d.Int32()
+	m.Stable = d.Int64()
 	d.skipTags()
 }
 
