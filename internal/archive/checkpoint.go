@@ -96,6 +96,8 @@ type Topic struct {
 	Inexact string `json:"inexact,omitempty"`
 	// WasReplaced is set in the final checkpoint of a topic that a restore has deleted, in order to take its name.
 	WasReplaced bool `json:"replaced,omitempty"`
+	// RestoredFrom is the ID of the topic that a restore has copied into this one, or the zero value.
+	RestoredFrom TopicID `json:"restored_from,omitzero"`
 }
 
 // A Partition is a partition of a Topic.

@@ -29,7 +29,8 @@ const storedCheckpoint = `{
 			"chain": {"number": 40, "start": 1, "end": 250, "last_epoch": 2, "last_object": "177", "bytes": 4096},
 			"excess": 7, "time_ms": 1000, "partial": true
 		}],
-		"groups": {"billing": [{"partition": 0, "offset": 180, "metadata": "bm90ZQ=="}]}, "inexact": "late", "replaced": true
+		"groups": {"billing": [{"partition": 0, "offset": 180, "metadata": "bm90ZQ=="}]}, "inexact": "late", "replaced": true,
+		"restored_from": "BAAAAAAAAAAAAAAAAAAAAA"
 	}],
 	"topic_defaults": {"cleanup.policy": "delete"},
 	"excluded": ["logs"], "spared": ["AgAAAAAAAAAAAAAAAAAAAA"],

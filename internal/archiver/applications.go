@@ -11,6 +11,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
+// changelogSuffix ends the names of the topics in which Kafka Streams keeps its state.
+const changelogSuffix = "-changelog"
+
 // planApplications names the applications that remember a later state than the restore brings back, and so need the operator. A topic
 // that is restored under another name has no such applications.
 func (p *plan) planApplications(ctx context.Context) {
@@ -21,14 +24,34 @@ func (p *plan) planApplications(ctx context.Context) {
 	if len(targets) == 0 {
 		return
 	}
-	const withDetails = false
-	shards, missing := lag.RequestGroups(ctx, p.img, p.archiver.Nodes, withDetails)
+	shards, missing := lag.RequestGroups(ctx, p.img, p.archiver.Nodes, protocol.ListGroupOffsetsRequest{})
 	if missing > 0 {
 		p.note("a group coordinator is unavailable, so further groups may be running: stop all consumers of these topics first")
 	}
 	groups := slices.Concat(slices.Collect(maps.Values(shards))...)
 	p.response.RunningGroups = listRunningGroups(groups, targets)
 	p.response.StreamsApplications = p.listStreamsApplications(groups, targets)
+	p.noteRewoundInputs(targets)
+}
+
+// noteRewoundInputs notes each Kafka Streams application whose input returns to an earlier state, while its changelogs do not. Its state
+// then includes the records after that state, and deleting the local copy does not help.
+func (p *plan) noteRewoundInputs(targets []*target) {
+	var remaining []string
+	for t := range p.img.Topics() {
+		if strings.HasSuffix(t.Name, changelogSuffix) && !slices.ContainsFunc(targets, func(other *target) bool { return other.Name == t.Name }) {
+			remaining = append(remaining, t.Name)
+		}
+	}
+	for _, t := range targets {
+		for id := range t.version.Topic.Groups {
+			hasChangelog := slices.ContainsFunc(remaining, func(name string) bool { return strings.HasPrefix(name, id+"-") })
+			if hasChangelog && !t.IsFinal {
+				p.notes.Add("application "+id, "the Kafka Streams application's state is from after the checkpoint, so it would process records twice: "+
+					"restore its changelog, repartition and output topics from the same checkpoint, or reset the application")
+			}
+		}
+	}
 }
 
 // listRunningGroups returns the groups that have members, and that have offsets in one of the targets or in the topic that it replaces.
@@ -66,7 +89,7 @@ func (p *plan) listStreamsApplications(groups []protocol.ListGroupOffsetsRespons
 	}
 
 	for _, t := range targets {
-		prefix, isChangelog := strings.CutSuffix(t.Name, "-changelog")
+		prefix, isChangelog := strings.CutSuffix(t.Name, changelogSuffix)
 		if !isChangelog {
 			continue
 		}

@@ -83,6 +83,9 @@ func (r *round) addTopics() {
 			}
 			saved.Configs[config.RemoteStorageEnable.Name] = "true"
 		}
+		if restore := img.LastBegunRestore(t.ID); restore != nil {
+			saved.RestoredFrom.UUID = restore.SourceTopicId
+		}
 		r.addPartitions(saved, t, previous[t.ID])
 		r.checkpoint.Topics = append(r.checkpoint.Topics, saved)
 	}
@@ -135,7 +138,9 @@ func (r *round) choosePosition(id partitionID) (p archive.Partition, lacksStart 
 		return archive.Partition{Chain: before}, false, cmp.Or(r.cut.problems[id], "the partition was created during the checkpoint")
 	case result.hasDiverged:
 		return archive.Partition{Chain: before}, false, "an unclean election has replaced records during the checkpoint"
-	case p.Excess > 0 && result.compactedTo > at.Stable: // The chain may lack a value whose successor a restore would omit or abort.
+	case p.Excess > 0 && result.compactedTo > at.Stable:
+		// Suppose that the cut ends at 20, and that offset 25 has replaced the value at offset 10. The chain then lacks offset 10, and a
+		// restore omits offset 25, so the key would be lost.
 		return archive.Partition{Chain: before}, false, "records were compacted during the checkpoint, before their upload"
 	case !result.isComplete && findPartition(r.archiver.Store.Image(), id) == nil:
 		problem = "the topic was deleted during the checkpoint"

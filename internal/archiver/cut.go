@@ -32,6 +32,7 @@ const (
 	flawUnfinishedCommit = "a committed transaction still lacked a marker, so that transaction may be restored in part"
 	flawNoCoordinator    = "a transaction coordinator was unavailable, so a transaction may be restored in part"
 	flawInterruptedHold  = "the brokers were too slow to read all positions between two commits, so a transaction may be restored in part"
+	flawOpenAtDeletion   = "a transaction was still open at its deletion; a restore aborts that transaction, which may have committed in other topics"
 	flawNoGroupOffsets   = "a group coordinator was unavailable, so the offsets of some groups are older, or missing"
 )
 
@@ -112,8 +113,7 @@ func (r *round) readCut(ctx context.Context, hold time.Duration) (*cut, error) {
 	// refers to, and each step begins only when the previous one has ended on all brokers.
 	holdID := a.newNonce()
 	held := c.callCoordinators(ctx, &protocol.HoldCommitsRequest{HoldId: holdID, HoldMs: int32(hold.Milliseconds())})
-	const withDetails = true // The details are the metadata and the topic ID of each offset.
-	c.groups, _ = lag.RequestGroups(ctx, c.before, c, withDetails)
+	c.readGroups(ctx)
 	for _, content := range []int8{protocol.ContentSourcePositions, protocol.ContentUnknown, protocol.ContentCompacted, protocol.ContentOrdinary} {
 		c.readEnds(ctx, func(_ partitionID, surveyed reading) bool { return surveyed.Content == content })
 	}
@@ -131,6 +131,9 @@ func (r *round) readCut(ctx context.Context, hold time.Duration) (*cut, error) {
 	c.checkLeaders()
 	c.checkGroups()
 	c.checkHold(held, released)
+	if r.deletion != nil {
+		c.checkTransactionsHaveEnded()
+	}
 	return c, nil
 }
 
@@ -173,9 +176,19 @@ func (c *cut) survey(ctx context.Context) {
 	}
 	template := protocol.ReadPositionsRequest{PinningRound: c.round.id}
 	if c.round.deletion != nil {
-		template.CloseMs = int32(time.Until(c.round.deletion.reopenAt).Milliseconds())
+		template.CloseMs = c.round.deletion.closeMs()
 	}
 	c.readPositions(ctx, c.byLeader, template)
+}
+
+// readGroups reads the offsets of all groups. In a final round, it also closes the topics to the offsets of further transactions.
+func (c *cut) readGroups(ctx context.Context) {
+	req := protocol.ListGroupOffsetsRequest{IncludeDetails: true}
+	if d := c.round.deletion; d != nil {
+		req.ClosedTopics = slices.Collect(maps.Keys(d.topics))
+		req.CloseMs = d.closeMs()
+	}
+	c.groups, _ = lag.RequestGroups(ctx, c.before, c, req)
 }
 
 // readEnds reads the ends of the surveyed partitions that selects accepts.
@@ -314,6 +327,26 @@ func (c *cut) checkHold(held, released map[int32]protocol.HoldCommitsResponseSha
 			if unfinished := c.img.Topic(name); unfinished != nil && c.round.selects(c.img, unfinished) {
 				c.topicFlaws[name] = cmp.Or(c.topicFlaws[name], flawUnfinishedCommit)
 			}
+		}
+	}
+}
+
+// checkTransactionsHaveEnded adds a flaw for each topic of a final round in which a transaction has records or offsets. A restore would
+// abort that transaction, although it can still commit in the topics that remain. The closed topics admit no new transaction, so a later
+// attempt usually finds none.
+func (c *cut) checkTransactionsHaveEnded() {
+	var open []metadata.TopicID
+	for id, at := range c.readings {
+		if at.Stable < at.End {
+			open = append(open, id.TopicId)
+		}
+	}
+	for _, g := range slices.Concat(slices.Collect(maps.Values(c.groups))...) {
+		open = append(open, g.PendingTopics...)
+	}
+	for _, id := range open {
+		if t := c.img.TopicByID(id); t != nil && c.round.selects(c.img, t) {
+			c.topicFlaws[t.Name] = cmp.Or(c.topicFlaws[t.Name], flawOpenAtDeletion)
 		}
 	}
 }

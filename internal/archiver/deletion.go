@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/archive"
@@ -17,8 +18,9 @@ import (
 // Before the controller deletes a topic, it runs a final round for that topic, so that an undo loses nothing (decision 0082). The round
 // closes the partitions to producers, uploads their last records, and writes a final checkpoint with only that topic.
 //
-// A final round claims no number and takes no lock, so it runs beside the ordinary rounds. Its checkpoint takes the number of the
-// newest ordinary checkpoint, and expires with that one. Until then, the collector keeps the objects of all later positions.
+// A final round does not change the BackupRecord, so it can run beside an ordinary round. Its checkpoints therefore cannot have a new
+// number. They reuse the number of the newest ordinary checkpoint, and expire together with that checkpoint. Until then, the collector
+// keeps their objects, as it keeps those of every position after a retained checkpoint.
 
 const (
 	// maxFinalRound is how long a deletion waits for its final round. The cut gets up to finalCutPatience of that time. No poll of
@@ -39,35 +41,54 @@ type deletion struct {
 	reopenAt time.Time
 }
 
-// BeforeDeletion backs up the last records and the group offsets of the topics that a client is about to delete. It returns false if a
-// topic is being backed up, and may lack records in the backup. That must not prevent the deletion: the disks may be full while the bucket
-// is down. It takes as long as runFinalRound.
-func (a *Archiver) BeforeDeletion(ctx context.Context, topics []metadata.TopicID) (isSaved bool) {
+// closeMs returns for how much longer the topics must be closed.
+func (d *deletion) closeMs() int32 { return int32(time.Until(d.reopenAt).Milliseconds()) }
+
+// BeforeDeletion backs up the last records and the group offsets of the topics that a client is about to delete. It returns those of the
+// backed-up topics that have no exact final checkpoint. That must not prevent their deletion: the disks may be full while the bucket is
+// down. It takes at most maxFinalRound, and may outlast ctx; see runFinalRound.
+func (a *Archiver) BeforeDeletion(ctx context.Context, topics []metadata.TopicID) (unsaved []metadata.TopicID) {
 	img := a.Store.Image()
 	if a.URL == "" || img.Backup() == nil || !a.isController() {
-		return true
+		return nil
 	}
-	var included []metadata.TopicID
-	var names []string
-	for _, id := range topics {
-		if t := img.TopicByID(id); t != nil && a.isIncluded(img, t) {
-			included = append(included, id)
-			names = append(names, t.Name)
-		}
-	}
-	if len(included) == 0 {
-		return true
+	unsaved = slices.DeleteFunc(slices.Clone(topics), func(id metadata.TopicID) bool {
+		t := img.TopicByID(id)
+		return t == nil || !a.isIncluded(img, t)
+	})
+	if len(unsaved) == 0 {
+		return nil
 	}
 	const isReplacement = false
-	_, err := a.runFinalRound(ctx, included, isReplacement)
+	r, err := a.runFinalRound(ctx, unsaved, isReplacement)
+	if err == nil {
+		saved := r.checkpoint.TopicsByID()
+		unsaved = slices.DeleteFunc(unsaved, func(id metadata.TopicID) bool {
+			return saved[id] == nil || saved[id].Inexact == "" || saved[id].Inexact == flawMirrored // A topic without an entry is already gone.
+		})
+		err = r.findFinalProblem()
+	}
+
 	if err != nil && !errors.Is(err, protocol.ErrNotController) {
+		var names []string
+		for _, id := range unsaved {
+			names = append(names, img.TopicByID(id).Name)
+		}
 		a.Logger.Warn("deleting topics whose last records may not be in the backup", "topics", health.Abbreviate(names, maxListed), "error", err)
 	}
-	return err == nil
+	return unsaved
 }
 
-// runFinalRound writes the final checkpoints of topics. It fails unless those checkpoints have every record. The topics then stay closed
-// until the round's deletion.reopenAt, as long as their partitions keep their leaders.
+// findFinalProblem returns why a fault has made one of a final round's checkpoints inexact, or nil.
+func (r *round) findFinalProblem() error {
+	if problems := r.listProblems(); len(problems) > 0 {
+		return errors.New(problems[0])
+	}
+	return nil
+}
+
+// runFinalRound writes the final checkpoints of topics. Those may be inexact; see findFinalProblem. The topics then stay closed until
+// the round's deletion.reopenAt, as long as their partitions keep their leaders.
 //
 // It fails if the bucket does not respond within half of the time that ctx has left, so that a deletion can still succeed in time. Once the
 // bucket has responded, the round continues for up to maxFinalRound even if ctx ends: some clients allow only three seconds, and a late
@@ -144,8 +165,5 @@ func (r *round) runFinal(ctx context.Context) error {
 		ordinary := a.checkpointer.current.Load()
 		return ordinary != nil && ordinary.isWaitingFor(r.deletion.topics), nil
 	})
-	if len(r.lateProblems) > 0 {
-		return errors.New(r.lateProblems.Lines()[0])
-	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -55,7 +56,9 @@ func (a *Archiver) list(ctx context.Context) (*result, error) {
 		case err != nil:
 			return nil, err
 		case v.Topic != nil:
-			res.Topics = append(res.Topics, describeVersion(v, v.Topic.Name, stateDeleted))
+			t := describeVersion(v, v.Topic.Name, stateDeleted)
+			t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(v))
+			res.Topics = append(res.Topics, t)
 		}
 	}
 	return res, nil
@@ -74,4 +77,13 @@ func describeVersion(v archive.TopicVersion, name, state string) restoredTopic {
 	}
 	t.Offsets, t.Bytes = v.Topic.Size()
 	return t
+}
+
+// describeMissingFinal returns what the last version of a deleted or excluded topic lacks, or "" if that is from a final checkpoint.
+func describeMissingFinal(v archive.TopicVersion) string {
+	if v.Checkpoint.Name.IsFinal() {
+		return ""
+	}
+	return "it was excluded from the backup, or was deleted while its last records could not be uploaded, so it may lack records from " +
+		formatTime(v.Checkpoint.CutMs) + " on"
 }

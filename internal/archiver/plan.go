@@ -180,6 +180,12 @@ func (p *plan) add(v archive.TopicVersion) {
 	default:
 		t.Inexact = "a partition was unavailable or its upload was behind, so it may lack records from " + formatTime(t.CompleteMs) + " on"
 	}
+
+	// An operator who names a deleted topic without --at expects all of its records.
+	hasLeftBackup := v.Checkpoint != p.checkpoint || p.isOwnBackup() && !p.hasTopic(v.Topic.ID)
+	if hasLeftBackup && !p.restoresAll() && !p.hasPointInTime() {
+		t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(v))
+	}
 }
 
 // suggestExactCheckpoint notes the last exact checkpoint, if the request restores an inexact topic from the chosen one.
@@ -319,6 +325,10 @@ func (p *plan) resume(t *target) bool {
 		return false
 	}
 	isLoading := p.img.RestoreState(t.local.ID) == metadata.RestoreLoading
+
+	if !isLoading && t.mayReplace && p.hasPointInTime() { // The topic may have had another bad write since.
+		return false
+	}
 
 	// The backup may have gained checkpoints since the earlier request. The earlier choice stands, unless the operator has now
 	// chosen a checkpoint with --at, or names a topic whose restore is done and so expects a newer copy.

@@ -1,11 +1,14 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/registry"
@@ -43,12 +46,8 @@ func (p *plan) planReplacement(in *inspection, t *target) {
 	for _, id := range listPartitions(t.local) {
 		t.ReplacedOffsets += in.partitions[id].End - in.partitions[id].Start
 	}
-	size := fmt.Sprint(t.ReplacedOffsets, " offsets")
-	if t.ReplacedOffsets == 1 {
-		size = "1 offset"
-	}
 	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, which has %s, is backed up and then deleted; "+
-		"`jocko backup restore --topic %s --as NAME` brings back its records", size, t.local.ID))
+		"`jocko backup restore --topic %s --as NAME` brings back its records", formatOffsetCount(t.ReplacedOffsets), t.local.ID))
 }
 
 func (t *target) isReplacing() bool { return t.ReplacedId != metadata.TopicID{} }
@@ -66,6 +65,9 @@ func (p *plan) saveReplaced(ctx context.Context, targets []*target) (*round, err
 	}
 	const isReplacement = true
 	final, err := p.archiver.runFinalRound(ctx, topics, isReplacement)
+	if err == nil {
+		err = final.findFinalProblem()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("nothing was replaced, because the existing topic could not be backed up first: %w", err)
 	}
@@ -82,4 +84,34 @@ func (r *round) hasAllRecords(img *metadata.Image, t *metadata.Topic) bool {
 		}
 	}
 	return time.Until(r.deletion.reopenAt) > closeMargin/2
+}
+
+// checkReplacementIsUnambiguous adds a blocker if --replace could mean several of the deleted topics that have had one name. An operator
+// may have deleted the topic that a producer had created again, and the newest deleted topic is then the wrong one. A topic whose
+// deletion an earlier restore has undone does not count, because the restored topic has its records.
+func (p *plan) checkReplacementIsUnambiguous(versions []archive.TopicVersion) {
+	if !p.req.Replace || p.hasPointInTime() {
+		return
+	}
+	wasRestored := make(map[archive.TopicID]bool)
+	for _, v := range versions {
+		wasRestored[v.Topic.RestoredFrom] = true
+	}
+	var choices []string
+	for _, v := range versions {
+		if offsets, _ := v.Topic.Size(); p.isWorthRestoring(v) && !wasRestored[v.Topic.ID] {
+			choices = append(choices, fmt.Sprintf("%s (%s at %s)", v.Topic.ID, formatOffsetCount(offsets), formatTime(v.Checkpoint.Name.Time.UnixMilli())))
+		}
+	}
+	if name := versions[0].Topic.Name; len(choices) > 1 {
+		p.blockers.Add(name, fmt.Sprintf("several deleted topics have had that name, so choose one with --topic ID --as %s --replace: %s",
+			cmp.Or(p.req.NewName, name), strings.Join(choices[:min(len(choices), maxProblems)], ", ")))
+	}
+}
+
+func formatOffsetCount(n int64) string {
+	if n == 1 {
+		return "1 offset"
+	}
+	return fmt.Sprint(n, " offsets")
 }

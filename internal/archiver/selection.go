@@ -43,6 +43,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 			return err
 		case len(versions) > 0:
 			p.add(p.chooseVersion(versions))
+			p.checkReplacementIsUnambiguous(versions)
 		case slices.Contains(p.checkpoint.Excluded, name):
 			p.blockers.Add(name, "the topic is excluded from the backup by "+config.BackupEnable.Name+", or was itself being restored at the checkpoint")
 		default:

@@ -43,9 +43,8 @@ func TestTopicThatNoCheckpointHadIsSavedAtItsDeletion(t *testing.T) {
 		s.CreateTopic("t", 2, jockotest.TopicConfig("max.message.bytes", "5000"))
 		s.produce("t", "a b")
 		s.commitOffset("g", "t", 1)
-		s.beginTransaction("t", "open")
 		s.deleteTopic("t")
-		s.expect(s.listDeleted(), "[t:3]")
+		s.expect(s.listDeleted(), "[t:2]")
 		s.expectText(s.plan(change{Topics: []string{"t"}, Checkpoint: before}).Blockers, "no such topic")
 
 		s.checkpoint()
@@ -53,6 +52,21 @@ func TestTopicThatNoCheckpointHadIsSavedAtItsDeletion(t *testing.T) {
 		s.expect(s.read("t"), "[0:a 1:b]")
 		s.expect(s.fetchOffset("g", "t"), "1")
 		s.expect(s.do(change{Topics: []string{"t"}}).Topics[0].State, "restored")
+	}, rareCheckpoints)
+}
+
+func TestOnlyTheTopicWithAnOpenTransactionIsUnsaved(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.checkpoint()
+		s.CreateTopic("t", 1)
+		s.CreateTopic("quiet", 1)
+		s.produce("t", "a")
+		s.beginTransaction("t", "open")
+		deleted := must(s.adm.DeleteTopics(s.t.Context(), "t", "quiet"))
+		s.expectText(deleted["t"].ErrMessage, "could not be backed up")
+		s.expect(deleted["quiet"].ErrMessage, "")
+		s.expectText(s.do(change{Topics: []string{"t"}}).Topics[0].Inexact, "still open at its deletion")
+		s.expect(s.read("t"), "[0:a]")
 	}, rareCheckpoints)
 }
 
@@ -82,6 +96,7 @@ func TestDeletionWarnsIfTheBucketIsDown(t *testing.T) {
 			s.expectText(must(s.adm.DeleteTopic(s.t.Context(), "t")).ErrMessage, "could not be backed up")
 			s.expect(must(s.adm.DeleteTopic(s.t.Context(), "excluded")).ErrMessage, "")
 		})
+		s.expectText(s.plan(change{Topics: []string{"t"}}).Topics[0].Inexact, "deleted while its last records could not be uploaded")
 		s.expect(s.readCopy("t", 0), "[0:a]")
 	}, rareCheckpoints)
 }
@@ -133,6 +148,36 @@ func TestReplacementReturnsATopicToAnEarlierState(t *testing.T) {
 		replaced := s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: before}).Topics[0]
 		s.expect(s.read("t"), "[0:good]")
 		s.expect(s.readCopy(replaced.ReplacedId.String(), 0), "[0:good 1:bad]")
+
+		s.produce("t", "worse")
+		s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: before})
+		s.expect(s.read("t"), "[0:good]")
+	}, rareCheckpoints)
+}
+
+func TestReplacementDoesNotGuessAmongDeletedTopics(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.checkpoint()
+		deleteAndWrite := func(records string) {
+			s.deleteTopic("t")
+			s.CreateTopic("t", 1)
+			s.produce("t", records)
+		}
+		replace := change{Topics: []string{"t"}, Replace: true}
+		s.CreateTopic("t", 1)
+		s.produce("t", "a")
+		for range 2 { // The second undo is not ambiguous, because the topic that it restores has the records of the first.
+			deleteAndWrite("junk")
+			s.do(replace)
+			s.produce("t", "b")
+		}
+		s.expect(s.read("t"), "[0:a 1:b 2:b]")
+
+		deleteAndWrite("junk")
+		deleteAndWrite("junk")
+		blockers := s.plan(replace).Blockers
+		s.expectText(blockers, "several deleted topics")
+		s.expectText(blockers, "(3 offsets at")
 	}, rareCheckpoints)
 }
 
@@ -175,7 +220,7 @@ func TestPlanNamesTheApplicationsThatNeedTheOperator(t *testing.T) {
 		for group, topic := range map[string]string{"billing": "orders", "stopped": "orders", "order": "other", "order-counts": "other"} {
 			s.commitOffset(group, topic, 0)
 		}
-		s.checkpoint()
+		before := s.checkpoint()
 		s.newClient(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders", "other"))
 		s.newClient(kgo.ConsumerGroup("order"), kgo.ConsumeTopics("other"))
 		must(s.adm.DeleteTopics(s.t.Context(), topics...))
@@ -185,6 +230,9 @@ func TestPlanNamesTheApplicationsThatNeedTheOperator(t *testing.T) {
 		s.expect(plan.RunningGroups, "[billing]")
 		s.expect(plan.StreamsApplications, "[order-counts the owner of unknown-store-changelog]")
 		s.expect(s.plan(change{Topics: topics[:1], NewName: "copy"}).RunningGroups, "[]")
+
+		s.CreateTopic("order-store-changelog", 1)
+		s.expectText(s.plan(change{Topics: []string{"other"}, Replace: true, Checkpoint: before}).Notes, "application order: ")
 	}, rareCheckpoints)
 }
 

@@ -103,8 +103,8 @@ type Controller struct {
 	// ChangeBackup serves an UpdateFeatures with a change to the backup. It must be set before the first request.
 	ChangeBackup func(context.Context, *protocol.UpdateFeaturesRequest) (protocol.Message, error)
 	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and may return
-	// after its context has ended. It returns false if the backup may lack their last records.
-	BeforeDeletion func(context.Context, []metadata.TopicID) (isSaved bool)
+	// after its context has ended. It returns the topics whose backup may lack records, or have a transaction in part.
+	BeforeDeletion func(context.Context, []metadata.TopicID) (unsaved []metadata.TopicID)
 	// UncleanElections counts the unclean leader elections that this node has proposed.
 	UncleanElections atomic.Int64
 	// CrashElections counts those after a crash of all in-sync replicas instead, which lose nothing unless the machines

@@ -49,11 +49,13 @@ func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID
 		return nil, err
 	}
 	m := request.(*protocol.DeleteTopicsRequest)
-	isSaved := true
+	isUnsaved := make(map[metadata.TopicID]bool)
 	if topics := c.listDeletedTopics(m); c.BeforeDeletion != nil && len(topics) > 0 && ctx.Err() == nil {
 		waiting, cancel := withTimeoutMs(ctx, m.TimeoutMs)
 		defer cancel()
-		isSaved = c.BeforeDeletion(waiting, topics)
+		for _, id := range c.BeforeDeletion(waiting, topics) {
+			isUnsaved[id] = true
+		}
 		if ctx.Err() != nil {
 			c.deleteLate(topics)
 			return nil, protocol.ErrRequestTimedOut
@@ -62,7 +64,7 @@ func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID
 	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 		records, resp := c.decideDeleteTopics(img, m)
 		for i := range resp.Responses {
-			if r := &resp.Responses[i]; !isSaved && r.ErrorCode == 0 {
+			if r := &resp.Responses[i]; isUnsaved[r.TopicId] && r.ErrorCode == 0 {
 				r.ErrorMessage = new(unsavedWarning)
 			}
 		}
@@ -72,7 +74,7 @@ func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID
 
 // unsavedWarning accompanies a successful deletion. Kafka's clients ignore the message of a success. It does not give the cause, which
 // may name the bucket, and which the controller has logged.
-const unsavedWarning = "The topic's last records could not be backed up: see the log of the active controller."
+const unsavedWarning = "The topic's last records or transactions could not be backed up: see the log of the active controller."
 
 // listDeletedTopics returns the topics that a request would delete now.
 func (c *Controller) listDeletedTopics(m *protocol.DeleteTopicsRequest) (topics []metadata.TopicID) {

@@ -35,7 +35,7 @@ func (m *Meter) DescribeCluster(ctx context.Context, listener string) *metrics.C
 		c.Brokers = append(c.Brokers, described)
 	}
 	// The high watermarks are read after the offsets, so the lag is never too low.
-	shards, unknownShards := RequestGroups(ctx, img, m.Nodes, false)
+	shards, unknownShards := RequestGroups(ctx, img, m.Nodes, protocol.ListGroupOffsetsRequest{})
 	c.UnknownShards = unknownShards
 	c.Topics = m.describeTopics(ctx, img)
 	topics := make(map[string]*metrics.ClusterTopic, len(c.Topics))
@@ -51,7 +51,8 @@ func (m *Meter) DescribeCluster(ctx context.Context, listener string) *metrics.C
 }
 
 // RequestGroups returns the groups of all coordinators by partition of __consumer_offsets, and the number of those that are missing.
-func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, withDetails bool) (shards map[int32][]group.Summary, unknownShards int) {
+func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, req protocol.ListGroupOffsetsRequest,
+) (shards map[int32][]group.Summary, unknownShards int) {
 	topic := img.Topic(group.Topic)
 	if topic == nil {
 		return nil, 0
@@ -68,7 +69,7 @@ func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, w
 	var wg sync.WaitGroup
 	for leader := range leaders {
 		wg.Go(func() {
-			resp, err := nodes.Call(ctx, leader, &protocol.ListGroupOffsetsRequest{IncludeDetails: withDetails})
+			resp, err := nodes.Call(ctx, leader, &req)
 			if err != nil {
 				return
 			}
@@ -90,7 +91,7 @@ func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, w
 func (m *Meter) handleListGroupOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterCallTimeout/2)
 	defer cancel()
-	return m.Groups.ListGroupOffsets(ctx, request.(*protocol.ListGroupOffsetsRequest).IncludeDetails), nil
+	return m.Groups.ListGroupOffsets(ctx, request.(*protocol.ListGroupOffsetsRequest)), nil
 }
 
 func (m *Meter) describeTopics(ctx context.Context, img *metadata.Image) (topics []*metrics.ClusterTopic) {

@@ -8,6 +8,9 @@ package protocol
 type ListGroupOffsetsRequest struct {
 	// Requests Metadata and TopicId.
 	IncludeDetails bool // v0+, tag 0
+	// Topics that are about to be deleted. For CloseMs, the coordinators reject the offsets that transactions commit in them.
+	ClosedTopics []UUID // v0+, tag 1
+	CloseMs      int32  // v0+, tag 2
 }
 
 // Default sets every field to Kafka's default.
@@ -45,21 +48,44 @@ func (m *ListGroupOffsetsRequest) encode(e *Encoder, _ int16) {
 	if m.IncludeDetails {
 		tags++
 	}
+	if len(m.ClosedTopics) > 0 {
+		tags++
+	}
+	if m.CloseMs != 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.IncludeDetails {
 		at := e.beginTag(0)
 		e.Bool(m.IncludeDetails)
 		e.endTag(at)
 	}
+	if len(m.ClosedTopics) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.ClosedTopics), false)
+		e.uuids(m.ClosedTopics)
+		e.endTag(at)
+	}
+	if m.CloseMs != 0 {
+		at := e.beginTag(2)
+		e.Int32(m.CloseMs)
+		e.endTag(at)
+	}
 }
 
 func (m *ListGroupOffsetsRequest) decode(d *Decoder, _ int16) {
 	m.IncludeDetails = false
+	m.ClosedTopics = m.ClosedTopics[:0]
+	m.CloseMs = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.IncludeDetails = d.Bool()
+		case tag == 1:
+			m.ClosedTopics = d.uuids(m.ClosedTopics, d.arrayLen(true, false, 16))
+		case tag == 2:
+			m.CloseMs = d.Int32()
 		default:
 			d.skipRest()
 		}
@@ -147,6 +173,8 @@ type ListGroupOffsetsResponseGroup struct {
 	GroupId string                           // v0+
 	Members int32                            // v0+
 	Offsets []ListGroupOffsetsResponseOffset // v0+
+	// Those of ClosedTopics in which an open transaction has an offset of the group.
+	PendingTopics []UUID // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -161,14 +189,34 @@ func (m *ListGroupOffsetsResponseGroup) encode(e *Encoder, version int16) {
 	for i := range m.Offsets {
 		m.Offsets[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.PendingTopics) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.PendingTopics) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.PendingTopics), false)
+		e.uuids(m.PendingTopics)
+		e.endTag(at)
+	}
 }
 
 func (m *ListGroupOffsetsResponseGroup) decode(d *Decoder, version int16) {
 	m.GroupId = d.string(true, m.GroupId)
 	m.Members = d.Int32()
 	m.Offsets = decodeStructs(d, m.Offsets, d.arrayLen(true, false, 14), version)
-	d.skipTags()
+	m.PendingTopics = m.PendingTopics[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.PendingTopics = d.uuids(m.PendingTopics, d.arrayLen(true, false, 16))
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ListGroupOffsetsResponseOffset is part of ListGroupOffsetsResponse.

@@ -90,7 +90,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if err := p.CheckNotBeingCopied(); err != nil {
 		return Appended{}, err
 	}
-	if err := p.checkNotClosed(); err != nil {
+	if err := p.checkNotClosedLocked(v.Bytes); err != nil {
 		return Appended{}, err
 	}
 	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {

@@ -17,7 +17,8 @@ type Pin struct {
 	// checkpoint needs. DeleteRecords waits too; see archiver.Archiver.AwaitUploads.
 	Until        time.Time
 	CompactBelow record.Offset
-	// Before ClosedUntil, the partition rejects producers, because its topic is about to be deleted.
+	// Before ClosedUntil, the partition rejects producers, because its topic is about to be deleted. It still accepts the
+	// records of the transactions that are already open in it, so that those transactions can end.
 	ClosedUntil time.Time
 }
 
@@ -49,12 +50,16 @@ func (p *Partition) SetPin(pin Pin) {
 	p.pin.Store(&pin)
 }
 
-// checkNotClosed returns NOT_LEADER_OR_FOLLOWER while the partition's pin rejects producers.
-func (p *Partition) checkNotClosed() error {
-	if pin := p.pin.Load(); pin != nil && pin.IsClosed() {
-		return errClosed
+// checkNotClosedLocked returns NOT_LEADER_OR_FOLLOWER if the partition's pin rejects a producer's batch.
+func (p *Partition) checkNotClosedLocked(b record.Batch) error {
+	pin := p.pin.Load()
+	if pin == nil || !pin.IsClosed() {
+		return nil
 	}
-	return nil
+	if b.IsTransactional() && p.log.Ongoing(b.ProducerID(), b.ProducerEpoch()) {
+		return nil
+	}
+	return errClosed
 }
 
 // compactionLimit returns the offset below which the cleaner may look for the latest value of a key.

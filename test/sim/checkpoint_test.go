@@ -392,3 +392,49 @@ func TestDeletionOutlastsTheTimeoutOfItsClient(t *testing.T) {
 		}
 	})
 }
+
+// Each transaction writes to two topics and commits an offset in a third, and pauses between its steps. One of them is deleted meanwhile.
+func TestUndoHasEveryCommittedTransaction(t *testing.T) {
+	for _, deleted := range []string{"input", "credits"} {
+		t.Run(deleted, func(t *testing.T) {
+			withCheckpoints(t, func(f *checkpointFixture) {
+				for _, name := range []string{"input", "debits", "credits"} {
+					f.create(name, f.far)
+				}
+				for number := range 100 {
+					chaos.Must(f.t, f.write(f.wire, "input", "", number))
+				}
+				ctx, stop := context.WithTimeout(f.t.Context(), time.Minute)
+				defer stop()
+				cl := f.Client(f.Machines, kgo.TransactionalID("application"), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(0), kgo.WithContext(ctx))
+				defer cl.Close()
+				var committed int
+				f.applications.Go(func() {
+					for cl.BeginTransaction() == nil {
+						write := func(topic string) error {
+							time.Sleep(50 * time.Millisecond)
+							return cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: fmt.Append(nil, committed+1)}).FirstErr()
+						}
+						if write("credits") != nil || f.commitInTransaction(cl, "input", committed+1) != nil ||
+							write("credits") != nil || write("debits") != nil || cl.EndTransaction(ctx, kgo.TryCommit) != nil {
+							return
+						}
+						committed++
+					}
+				})
+
+				time.Sleep(2 * time.Second)
+				if result, err := f.adm.DeleteTopic(f.t.Context(), deleted); err != nil || result.ErrMessage != "" {
+					f.t.Errorf("the deletion has the error %v and the message %q", err, result.ErrMessage)
+				}
+				f.stopApplications()
+				f.bucket.heal()
+				restored := f.restore(deleted, backupChange{})
+				got := map[string]int{"input": restored.offset, "credits": restored.last()}[deleted]
+				if got != committed || committed == 0 {
+					f.t.Errorf("%d transactions were committed, and the restored topic has %d", committed, got)
+				}
+			})
+		})
+	}
+}

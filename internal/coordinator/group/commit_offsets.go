@@ -33,8 +33,9 @@ type CommitRequest struct {
 	Txn *coordinator.Txn
 }
 
-// CommitOffsets commits offsets and returns one error per offset: OFFSET_METADATA_TOO_LARGE, or a stale epoch for a
-// partition that the member has not owned since that epoch (KIP-1251). The other offsets are committed.
+// CommitOffsets commits offsets and returns one error per offset: OFFSET_METADATA_TOO_LARGE, a stale epoch for a
+// partition that the member has not owned since that epoch (KIP-1251), or UNKNOWN_TOPIC_OR_PARTITION for a transaction's
+// offset in a topic that is being deleted. The other offsets are committed.
 //
 // The second result rejects the whole request. It is GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
 // ILLEGAL_GENERATION, STALE_MEMBER_EPOCH, REBALANCE_IN_PROGRESS or UNSUPPORTED_VERSION if the sender may not commit, or
@@ -75,6 +76,10 @@ func (m *StateMachine) commitOffsets(a *coordinator.Response[[]error], client Cl
 	for i := range r.Offsets {
 		o := &r.Offsets[i]
 		if errs[i] = o.check(check, maxLen); errs[i] != nil {
+			continue
+		}
+		if r.Txn != nil && m.isClosed(o.TopicID) {
+			errs[i] = protocol.ErrUnknownTopicOrPartition
 			continue
 		}
 		keys[i] = protocol.OffsetCommitKey{Group: r.Group, Topic: o.Topic, Partition: o.Partition}

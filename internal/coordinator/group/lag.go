@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
@@ -103,13 +104,17 @@ type Summary = protocol.ListGroupOffsetsResponseGroup
 
 // ListGroupOffsets returns the groups in each shard of this broker. It reads the shards concurrently, and omits those that
 // are not loaded or cannot be read before ctx ends.
-func (c *Coordinator) ListGroupOffsets(ctx context.Context, withDetails bool) *protocol.ListGroupOffsetsResponse {
+func (c *Coordinator) ListGroupOffsets(ctx context.Context, req *protocol.ListGroupOffsetsRequest) *protocol.ListGroupOffsetsResponse {
 	resp := new(protocol.ListGroupOffsetsResponse)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, sh := range c.Shards() {
 		wg.Go(func() {
-			groups, err := coordinator.Read(ctx, sh, func() []Summary { return sh.StateMachine().(*StateMachine).summarize(withDetails) })
+			groups, err := coordinator.Read(ctx, sh, func() []Summary {
+				m := sh.StateMachine().(*StateMachine)
+				m.closeTopics(req.ClosedTopics, time.Duration(req.CloseMs)*time.Millisecond)
+				return m.summarize(req.IncludeDetails)
+			})
 			if err != nil {
 				return
 			}
@@ -125,7 +130,7 @@ func (c *Coordinator) ListGroupOffsets(ctx context.Context, withDetails bool) *p
 func (m *StateMachine) summarize(withDetails bool) []Summary {
 	groups := make([]Summary, 0, len(m.groups))
 	for id, g := range m.groups {
-		summary := Summary{GroupId: id, Members: int32(g.memberCount())}
+		summary := Summary{GroupId: id, Members: int32(g.memberCount()), PendingTopics: m.listPendingClosed(id)}
 		for p, o := range m.offsets.byGroup[id] {
 			listed := protocol.ListGroupOffsetsResponseOffset{Topic: p.Topic, Partition: p.Partition, CommittedOffset: o.offset}
 			if withDetails {

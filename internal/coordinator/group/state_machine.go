@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -14,6 +15,8 @@ type StateMachine struct {
 	options *Options
 	groups  map[string]group
 	offsets offsets
+	// closedUntil has the topics that are about to be deleted, by ID. See closeTopics.
+	closedUntil map[protocol.UUID]time.Time
 	// lastEpochs holds the deleted share groups, by ID.
 	lastEpochs map[string]lastEpoch
 	loaded     bool // loading is done; further records come from its own operations

@@ -146,13 +146,17 @@ func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]U
 	if err != nil || s.State == BackupOff || len(s.TopicsCompleteMs) != len(topics) {
 		return nil
 	}
-	retention := config.HumanDuration(time.Duration(s.RetentionMs) * time.Millisecond)
+	keptMs := s.RetentionMs
+	if s.GraceUntilMs > 0 { // A lower retention deletes nothing before then.
+		keptMs = max(keptMs, min(s.GraceRetentionMs, s.GraceUntilMs-time.Now().UnixMilli()))
+	}
+	retention := config.HumanDuration(time.Duration(keptMs) * time.Millisecond)
 	undos := make(map[string]Undo)
 	for i, topic := range topics {
 		opening := fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back", retention, topic)
 		u := Undo{IfUnsaved: fmt.Sprintf("The backup has no complete copy of %s.", topic)}
 		if ms := s.TopicsCompleteMs[i]; ms > 0 {
-			u.IfUnsaved = fmt.Sprintf("%s the records up to %s.", opening, time.UnixMilli(ms).UTC().Format(time.RFC3339))
+			u.IfUnsaved = fmt.Sprintf("%s at least the records up to %s.", opening, time.UnixMilli(ms).UTC().Format(time.RFC3339))
 		}
 		u.Expected = u.IfUnsaved
 		if s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic) {
