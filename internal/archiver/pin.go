@@ -20,8 +20,6 @@ import (
 const (
 	// pinTime is how long a pin lasts after the last request of its round. It exceeds the longest time between two such requests.
 	pinTime = 30 * time.Second
-	// maxDeletionWait is how long DeleteRecords waits for the upload of pinned records.
-	maxDeletionWait = 10 * time.Second
 	// closeWait is how long a leader waits for the replication of the last records, after it has closed a partition.
 	closeWait = time.Second
 )
@@ -123,7 +121,11 @@ func (w *chainWriter) readPosition() reading {
 		return reading{Problem: errReplicaOffline.Error()}
 	}
 	// The start and the last stable offset are read before the end, so that neither exceeds it.
-	start := max(w.replica.Start(), w.replica.RequestedStart(w.epoch))
+	start, _, err := w.replica.BoundsAsLeader(w.epoch) // This waits for a deletion in progress.
+	if err != nil {
+		return reading{Problem: "the backup waits for the broker to lead the partition: " + err.Error()}
+	}
+	start = max(start, w.replica.RequestedStart(w.epoch))
 	stable := log.LastStable()
 	end, err := w.readHighWatermark()
 	if err != nil {
@@ -179,23 +181,21 @@ func isSourcePositionKey(key []byte) bool {
 	return json.Unmarshal(key, &parts) == nil && len(parts) == 2 && bytes.HasPrefix(parts[0], []byte(`"`))
 }
 
-// AwaitUploads precedes a client's DeleteRecords. If a round has read the position of a partition and has not uploaded the records yet, it
-// moves that upload to the front, and waits for it. The checkpoint would otherwise lack records that its groups have not consumed: Kafka
-// Streams deletes from its repartition topics right after a commit.
-//
-// It returns after maxDeletionWait or at the deadline at the latest, and at once for a partition whose upload is failing.
-func (a *Archiver) AwaitUploads(ctx context.Context, partitions []*replica.Partition, deadline time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), maxDeletionWait))
-	defer cancel()
+// AwaitUploads moves the uploads of pinned partitions to the front, and waits until none of the partitions is pinned, or until ctx ends.
+// A client's DeleteRecords calls it, because the checkpoint would otherwise lack records that its groups have not consumed: Kafka Streams
+// deletes from its repartition topics right after a commit.
+func (a *Archiver) AwaitUploads(ctx context.Context, partitions []*replica.Partition) {
 	u := a.uploader
 	_ = rpc.Retry(ctx, func() (retry bool, _ error) { // After a timeout, the round finds the records missing, and marks the topic as inexact.
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		for _, local := range partitions {
-			p := u.uploads[partitionID{TopicId: local.TopicID, Partition: local.Index}]
-			if p != nil && p.retry.err == nil && local.Pin().IsActive() {
+			if !local.Pin().IsActive() {
+				continue
+			}
+			retry = true
+			if p := u.uploads[partitionID{TopicId: local.TopicID, Partition: local.Index}]; p != nil {
 				u.hurryLocked(p)
-				retry = true
 			}
 		}
 		return retry, nil

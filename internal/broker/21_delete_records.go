@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -29,7 +30,9 @@ import (
 func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 	m *protocol.DeleteRecordsRequest,
 ) *protocol.DeleteRecordsResponse {
-	b.awaitUploadsBeforeDeletion(ctx, rq, m)
+	uploading, cancel := context.WithDeadline(ctx, rq.deadline(min(m.TimeoutMs/2, maxUploadWaitMs)))
+	defer cancel()
+	b.awaitUploadsBeforeDeletion(uploading, rq, m)
 	resp := &protocol.DeleteRecordsResponse{}
 	var pending []deletion
 	for i := range m.Topics {
@@ -44,7 +47,7 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 			err := rq.check(toDeleteTopic, t.Name)
 			if err == nil {
 				d := deletion{result: result}
-				if d.part, d.offset, err = b.deletePartitionRecords(t.Name, &t.Partitions[j]); err == nil {
+				if d.part, d.offset, err = b.deletePartitionRecords(uploading, t.Name, &t.Partitions[j]); err == nil {
 					pending = append(pending, d)
 				}
 			}
@@ -56,7 +59,11 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 	return resp
 }
 
+// maxUploadWaitMs is how long DeleteRecords waits for the backup to upload the records of a checkpoint.
+const maxUploadWaitMs = 10_000
+
 // awaitUploadsBeforeDeletion waits for the backup of those partitions that the client may delete from, and that a checkpoint has pinned.
+// It waits for all of them at once, so that their uploads run concurrently.
 func (b *Broker) awaitUploadsBeforeDeletion(ctx context.Context, rq *Request, m *protocol.DeleteRecordsRequest) {
 	var pinned []*replica.Partition
 	for _, t := range m.Topics {
@@ -69,7 +76,7 @@ func (b *Broker) awaitUploadsBeforeDeletion(ctx context.Context, rq *Request, m 
 	}
 	if len(pinned) > 0 {
 		tenant.EndTurn(ctx)
-		b.AwaitUploads(ctx, pinned, rq.deadline(m.TimeoutMs/2))
+		b.AwaitUploads(ctx, pinned)
 	}
 }
 
@@ -96,7 +103,8 @@ func (b *Broker) finishDeletions(ctx context.Context, pending []deletion, deadli
 	}
 }
 
-func (b *Broker) deletePartitionRecords(topic string,
+// deletePartitionRecords waits for a pinned partition until uploading ends. A checkpoint may have pinned it since the request's first wait.
+func (b *Broker) deletePartitionRecords(uploading context.Context, topic string,
 	p *protocol.DeleteRecordsRequestDeleteRecordsPartition,
 ) (*replica.Partition, record.Offset, error) {
 	part, err := b.Replicas.ByName(topic, p.PartitionIndex)
@@ -108,6 +116,13 @@ func (b *Broker) deletePartitionRecords(topic string,
 	}
 	if err := part.CheckNotBeingCopied(); err != nil {
 		return nil, -1, err
+	}
+	for uploading.Err() == nil {
+		if offset, err := part.DeleteUnpinnedRecords(record.Offset(p.Offset)); !errors.Is(err, replica.ErrPinned) {
+			return part, offset, err
+		}
+		tenant.EndTurn(uploading)
+		b.AwaitUploads(uploading, []*replica.Partition{part})
 	}
 	offset, err := part.DeleteRecords(record.Offset(p.Offset))
 	return part, offset, err

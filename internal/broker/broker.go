@@ -94,7 +94,7 @@ type Options struct {
 	Registry   *registry.Registry
 	FaultRules *fault.Rules // nil except in a test's cluster
 	// AwaitUploads is archiver.Archiver.AwaitUploads.
-	AwaitUploads func(context.Context, []*replica.Partition, time.Time)
+	AwaitUploads func(context.Context, []*replica.Partition)
 	// DescribeBackup is archiver.Archiver.Describe.
 	DescribeBackup func(ctx context.Context, topics []string) protocol.DescribeClusterResponseBackupStatus
 	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -16,6 +17,21 @@ import (
 // It returns POLICY_VIOLATION unless cleanup.policy includes delete, OFFSET_OUT_OF_RANGE for an offset below -1 or
 // above the high watermark, and the errors of a replica that does not lead (see Partition). An error changes nothing.
 func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
+	const respectsPin = false
+	return p.deleteRecords(offset, respectsPin)
+}
+
+// ErrPinned means that the backup has pinned a partition's records, and has not uploaded them yet.
+var ErrPinned = errors.New("the partition's records are waiting for their upload")
+
+// DeleteUnpinnedRecords is like DeleteRecords, but fails with ErrPinned while the partition has an active Pin. If it succeeds, then
+// BoundsAsLeader or RequestedStart shows the deletion to a caller that has set a pin since.
+func (p *Partition) DeleteUnpinnedRecords(offset record.Offset) (record.Offset, error) {
+	const respectsPin = true
+	return p.deleteRecords(offset, respectsPin)
+}
+
+func (p *Partition) deleteRecords(offset record.Offset, respectsPin bool) (record.Offset, error) {
 	if err := p.checkStall(^commitlog.Stall(0)); err != nil {
 		return -1, err
 	}
@@ -33,6 +49,9 @@ func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	}
 	if offset < 0 || offset > hw {
 		return -1, protocol.ErrOffsetOutOfRange
+	}
+	if respectsPin && p.Pin().IsActive() {
+		return -1, ErrPinned
 	}
 	if err := p.advanceStartLocked(offset); err != nil {
 		return -1, err

@@ -14,7 +14,7 @@ type Pin struct {
 	// Round is the ID of the round that has set the pin.
 	Round int64
 	// Before Until, the cleaner considers only the offsets below CompactBelow. A later record could otherwise replace a value that the
-	// checkpoint needs. DeleteRecords waits too; see archiver.Archiver.AwaitUploads.
+	// checkpoint needs. DeleteRecords waits too; see DeleteUnpinnedRecords.
 	Until        time.Time
 	CompactBelow record.Offset
 	// Before ClosedUntil, the partition rejects producers, because its topic is about to be deleted. It still accepts the

@@ -154,12 +154,18 @@ func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]U
 	undos := make(map[string]Undo)
 	for i, topic := range topics {
 		opening := fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back", retention, topic)
-		u := Undo{IfUnsaved: fmt.Sprintf("The backup has no complete copy of %s.", topic)}
-		if ms := s.TopicsCompleteMs[i]; ms > 0 {
+		isExpectedToBeSaved := s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic)
+		var u Undo
+		switch ms := s.TopicsCompleteMs[i]; {
+		case ms > 0:
 			u.IfUnsaved = fmt.Sprintf("%s at least the records up to %s.", opening, time.UnixMilli(ms).UTC().Format(time.RFC3339))
+		case isExpectedToBeSaved:
+			u.IfUnsaved = fmt.Sprintf("The backup may have no complete copy of %s.", topic)
+		default:
+			u.IfUnsaved = fmt.Sprintf("The backup has no complete copy of %s.", topic)
 		}
 		u.Expected = u.IfUnsaved
-		if s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic) {
+		if isExpectedToBeSaved {
 			u.Expected = opening + " all records."
 		}
 		undos[topic] = u

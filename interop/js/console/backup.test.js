@@ -154,7 +154,7 @@ test("the bucket is unavailable", async (t) => {
 
   await shell('mv "${BUCKET:?}" "$BUCKET.moved" && touch "$BUCKET" && echo unsaved | jocko produce events');
   await deleteTopic(tab, "events");
-  await tab.see("The topic was deleted. The topic's last records could not be backed up");
+  await tab.see("The topic was deleted. The topic's last records or transactions could not be backed up");
   await tab.see("does not exist", "could not be backed up");
   await tab.check("backup-unsaved");
   await tab.click("Backup");
