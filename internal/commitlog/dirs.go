@@ -69,7 +69,7 @@ type DirsOptions struct {
 	Assign func(ctx context.Context, tp TP, topicID, dir protocol.UUID) error
 	// FlushTime receives the duration of each fsync of a .log file. It must not block.
 	FlushTime func(time.Duration)
-	// OnOffline is called once, in a new goroutine, when a directory goes offline.
+	// OnOffline is called once when a directory goes offline. It must not block, because its caller may hold any lock.
 	OnOffline func(path string, cause error)
 	// OnSpace is called in a new goroutine when a full directory has free space again.
 	OnSpace func(path string)

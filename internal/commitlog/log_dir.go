@@ -118,7 +118,7 @@ func (d *logDir) markOffline(cause error) {
 	}
 	logger.Error("log directory is offline", "dir", d.path, "error", cause)
 	if d.env.opt.OnOffline != nil {
-		go d.env.opt.OnOffline(d.path, cause) // the caller may hold any lock
+		d.env.opt.OnOffline(d.path, cause)
 	}
 }
 

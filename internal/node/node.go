@@ -219,7 +219,7 @@ func (n *Node) openLogs(comps *components) error {
 		OnOffline: func(path string, cause error) {
 			// Before that point, replicas notice the offline dir when they open.
 			if r := n.activeReplicas.Load(); r != nil {
-				r.DirFailed(path, cause)
+				go r.DirFailed(path, cause)
 			}
 		},
 		Assign: n.assignReplica, StallTimeout: config.LogDirStallTimeoutMs.In(cfg), Probe: n.peers != nil,

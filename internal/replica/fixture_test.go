@@ -71,10 +71,12 @@ func newFixture(tb testing.TB, o fixtureOptions) *fixture {
 		Assign: assign,
 		Paths:  f.paths, NodeID: self, Logger: logger,
 		OnOffline: func(path string, cause error) {
-			<-created
-			f.replicas.DirFailed(path, cause)
-			f.awaitReconciled()
-			f.offline <- path
+			go func() {
+				<-created
+				f.replicas.DirFailed(path, cause)
+				f.awaitReconciled()
+				f.offline <- path
+			}()
 		},
 	})
 	if err != nil {
