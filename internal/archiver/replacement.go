@@ -99,11 +99,13 @@ func (p *plan) checkReplacementIsUnambiguous(versions []archive.TopicVersion) {
 	}
 	var choices []string
 	for _, v := range versions {
-		if offsets, _ := v.Topic.Size(); p.isWorthRestoring(v) && !wasRestored[v.Topic.ID] {
+		if p.isWorthRestoring(v) && !wasRestored[v.Topic.ID] {
+			offsets, _ := v.Topic.Size()
 			choices = append(choices, fmt.Sprintf("%s (%s at %s)", v.Topic.ID, formatOffsetCount(offsets), formatTime(v.Checkpoint.Name.Time.UnixMilli())))
 		}
 	}
-	if name := versions[0].Topic.Name; len(choices) > 1 {
+	if len(choices) > 1 {
+		name := versions[0].Topic.Name
 		p.blockers.Add(name, fmt.Sprintf("several deleted topics have had that name, so choose one with --topic ID --as %s --replace: %s",
 			cmp.Or(p.req.NewName, name), strings.Join(choices[:min(len(choices), maxProblems)], ", ")))
 	}
