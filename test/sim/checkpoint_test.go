@@ -393,8 +393,10 @@ func TestDeletionOutlastsTheTimeoutOfItsClient(t *testing.T) {
 	})
 }
 
-// Each transaction writes to two topics and commits an offset in a third, and pauses between its steps. One of them is deleted meanwhile.
+// Each transaction writes to two topics and commits an offset in a third. One of these topics is deleted meanwhile. The application pauses
+// after each write for longer than a cut takes, so the deletion finds a transaction open and must wait for that transaction.
 func TestUndoHasEveryCommittedTransaction(t *testing.T) {
+	const pauseAfterWrite = 100 * brokerDistance
 	for _, deleted := range []string{"input", "credits"} {
 		t.Run(deleted, func(t *testing.T) {
 			withCheckpoints(t, func(f *checkpointFixture) {
@@ -412,7 +414,7 @@ func TestUndoHasEveryCommittedTransaction(t *testing.T) {
 				f.applications.Go(func() {
 					for cl.BeginTransaction() == nil {
 						write := func(topic string) error {
-							time.Sleep(50 * time.Millisecond)
+							defer time.Sleep(pauseAfterWrite)
 							return cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: fmt.Append(nil, committed+1)}).FirstErr()
 						}
 						if write("credits") != nil || f.commitInTransaction(cl, "input", committed+1) != nil ||
