@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/archive"
 	"github.com/travisjeffery/jocko/internal/bucket"
@@ -71,23 +72,53 @@ func TestOnlineBackup(t *testing.T) {
 	})
 }
 
+// newOutputChecker returns a function that runs a command line against b, with one line as its input. The regular expression want must
+// match the command's output, which is followed by "error: " and the command's error.
+func newOutputChecker(t *testing.T, b *jockotest.Broker) func(ctx context.Context, line, want string) {
+	return func(ctx context.Context, line, want string) {
+		var output strings.Builder
+		root := newRoot()
+		root.SetArgs(strings.Fields(line + " -b " + b.Addr()))
+		root.SetIn(strings.NewReader("one\n"))
+		root.SetOut(&output)
+		root.SetErr(&output)
+		err := root.ExecuteContext(context.WithValue(ctx, dialerKey{}, dialFunc(b.Dial)))
+		if got := fmt.Sprint(output.String(), "error: ", err); !regexp.MustCompile("(?s)" + want).MatchString(got) {
+			t.Errorf("%s: got %s\nwant %s", line, got, want)
+		}
+	}
+}
+
+// The user may delete the topic, but may not read the backup's status. An open transaction makes the deletion take longer than --timeout.
+func TestDeletionWaitsForABackupThatTheUserCannotSee(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Config("remote.storage.url", fileURL(t.TempDir())),
+			jockotest.Authorizer(), jockotest.Config("allow.everyone.if.no.acl.found", "true"))
+		run := newOutputChecker(t, b)
+		const success = "error: <nil>"
+		run(t.Context(), "topic create orders", success)
+		run(t.Context(), "backup checkpoint", success)
+		producer, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.Dialer(b.Dial), kgo.TransactionalID("open"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer producer.Close()
+		if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()); err != nil {
+			t.Fatal(err)
+		}
+
+		run(t.Context(), "acl create --deny-principal ANONYMOUS --operation describe --cluster", success)
+		run(t.Context(), "backup status", "error: .*(?i:authoriz)")
+		run(t.Context(), "topic delete orders --timeout 1s", "could not be backed up.*"+success)
+	})
+}
+
 // TestRestoreIsFollowed interrupts a restore that waits for an object, and follows it again through a cancellation and a restart.
 func TestRestoreIsFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		b := jockotest.Start(t, jockotest.Config("remote.storage.url", fileURL(dir)))
-		run := func(ctx context.Context, line, want string) {
-			var output strings.Builder
-			root := newRoot()
-			root.SetArgs(strings.Fields(line + " -b " + b.Addr()))
-			root.SetIn(strings.NewReader("one\n"))
-			root.SetOut(&output)
-			root.SetErr(&output)
-			err := root.ExecuteContext(context.WithValue(ctx, dialerKey{}, dialFunc(b.Dial)))
-			if got := fmt.Sprint(output.String(), "error: ", err); !regexp.MustCompile("(?s)" + want).MatchString(got) {
-				t.Errorf("%s: got %s\nwant %s", line, got, want)
-			}
-		}
+		run := newOutputChecker(t, b)
 		const restore, success = "backup restore --topic orders", "error: <nil>"
 		for _, line := range []string{"produce orders", "backup checkpoint", "topic delete orders"} {
 			run(t.Context(), line, success)

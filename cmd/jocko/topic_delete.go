@@ -45,8 +45,8 @@ The command then shows how to undo the deletion.`,
 			}
 			var changes topicChanges
 			err := conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				undo := client.DescribeUndo(ctx, adm, topics)
-				if len(undo) > 0 && !confirmation.dryRun {
+				undo, isBackupOff := client.DescribeUndo(ctx, adm, topics)
+				if !isBackupOff && !confirmation.dryRun {
 					conn.timeout += client.LastUploadTime
 				}
 				return conn.call(ctx, adm.Wire, func(ctx context.Context, adm client.Client) error {
@@ -98,7 +98,7 @@ func describeTopicDeletion(ctx context.Context, adm client.Client, w io.Writer, 
 	if listed == nil { // a broker that is down only leaves sizes unknown
 		return "", err
 	}
-	undo := client.DescribeUndo(ctx, adm, topics)
+	undo, _ := client.DescribeUndo(ctx, adm, topics)
 	tiers, _ := client.DescribeTiers(ctx, adm, topics...) // like the other sizes, it must not prevent a deletion
 	readers, readersErr := listReaders(ctx, adm)
 	var rows [][]string

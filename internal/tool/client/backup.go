@@ -138,20 +138,26 @@ type Undo struct {
 }
 
 // DescribeUndo returns an Undo for each topic. It returns none if the backup is off or its status is unavailable, which must not prevent
-// a deletion.
-func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]Undo {
+// a deletion. isBackupOff means that the cluster is known to have no backup. Otherwise the deletion may need LastUploadTime, even if the
+// client has no permission to read the status.
+func DescribeUndo(ctx context.Context, adm Client, topics []string) (undos map[string]Undo, isBackupOff bool) {
 	ctx, cancel := context.WithTimeout(ctx, adm.Timeout()/3)
 	defer cancel()
 	s, err := DescribeBackup(ctx, adm, topics...)
-	if err != nil || s.State == BackupOff || len(s.TopicsCompleteMs) != len(topics) {
-		return nil
+	switch {
+	case err != nil:
+		return nil, errors.Is(err, ErrNoBackup)
+	case s.State == BackupOff:
+		return nil, s.Problem == "" // A problem means that this broker lacks the bucket's URL, while the controller may have it.
+	case len(s.TopicsCompleteMs) != len(topics):
+		return nil, false
 	}
 	keptMs := s.RetentionMs
 	if s.GraceUntilMs > 0 { // A lower retention deletes nothing before then.
 		keptMs = max(keptMs, min(s.GraceRetentionMs, s.GraceUntilMs-time.Now().UnixMilli()))
 	}
 	retention := config.HumanDuration(time.Duration(keptMs) * time.Millisecond)
-	undos := make(map[string]Undo)
+	undos = make(map[string]Undo)
 	for i, topic := range topics {
 		opening := fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back", retention, topic)
 		isExpectedToBeSaved := s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic)
@@ -170,5 +176,5 @@ func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]U
 		}
 		undos[topic] = u
 	}
-	return undos
+	return undos, false
 }

@@ -184,5 +184,6 @@ type deletionUndo struct {
 
 func describeUndo(ctx context.Context, c *call) (deletionUndo, error) {
 	topic := c.param("topic")
-	return deletionUndo{client.DescribeUndo(ctx, c.adm, []string{topic})[topic].Expected}, nil
+	undos, _ := client.DescribeUndo(ctx, c.adm, []string{topic})
+	return deletionUndo{undos[topic].Expected}, nil
 }

@@ -218,7 +218,8 @@ func deleteTopic(ctx context.Context, c *call, in topicChange) (*deletionResult,
 		return nil, err
 	}
 	topics := []string{in.Topic}
-	undo := client.DescribeUndo(ctx, c.adm, topics)[in.Topic] // The status no longer has the topic after its deletion.
+	undos, _ := client.DescribeUndo(ctx, c.adm, topics) // The status no longer has the topic after its deletion.
+	undo := undos[in.Topic]
 	adm := client.Wrap(c.adm.Wire)
 	adm.SetTimeoutMillis(int32(deletionTimeout.Milliseconds()))
 	failed, warnings, err := client.DeleteTopics(ctx, adm, topics)
