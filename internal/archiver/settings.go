@@ -84,6 +84,9 @@ func (p *plan) planACLs() {
 		}
 	}
 
+	slices.SortFunc(denials, acl.Compare) // The plan lists the ACLs in this order, for the operator to review.
+	slices.SortFunc(grants, acl.Compare)
+
 	// The denials are committed first, so that a restore that is interrupted never allows more than the checkpoint did.
 	var administrators []string
 	for _, a := range slices.Concat(denials, grants) {
