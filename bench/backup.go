@@ -155,7 +155,7 @@ func (r *backupRun) compareCopies(ctx context.Context) (values, error) {
 	download := func(key, _ string) error {
 		return cl.FGetObject(ctx, s3server.Bucket, key, filepath.Join(e.dir, key), minio.GetObjectOptions{})
 	}
-	if err := cmp.Or(r.forEachSegment(upload), r.enable(ctx, e.topic)); err != nil { // the first upload warms the server up
+	if err := r.forEachSegment(upload); err != nil { // the first upload warms the server up
 		return nil, err
 	}
 
@@ -165,7 +165,8 @@ func (r *backupRun) compareCopies(ctx context.Context) (values, error) {
 		run  func() error
 	}{
 		{"upload", func() error { return r.forEachSegment(upload) }},
-		{"backup", func() error { return r.checkpoint(ctx) }},
+		// The topic is included only now. A round that retries the bucket could otherwise upload it during the previous step.
+		{"backup", func() error { return cmp.Or(r.enable(ctx, e.topic), r.checkpoint(ctx)) }},
 		{"download", func() error { return r.forEachSegment(download) }},
 		{"restore", func() error {
 			return runJocko(ctx, r.broker.Addr, "backup", "restore", "--topic", e.topic, "--as", "restored")
