@@ -119,7 +119,7 @@ var destructiveCases = []destructiveCase{
 	},
 	{
 		command: "config set", args: "cluster backup.retention.ms=2d", loss: `checkpoints older than 2 days`,
-		probe: "config describe cluster", probePattern: `backup.retention.ms .*`,
+		probe: "backup status", probePattern: `was lowered`, // The warning appears with the next round, and the next case needs it.
 		harmless: "cluster backup.interval.ms=10m",
 	},
 	{command: "backup expire", loss: `older than backup.retention.ms`, probe: "backup status", probePattern: `was lowered`},
