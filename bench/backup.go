@@ -155,7 +155,9 @@ func (r *backupRun) compareCopies(ctx context.Context) (values, error) {
 	download := func(key, _ string) error {
 		return cl.FGetObject(ctx, s3server.Bucket, key, filepath.Join(e.dir, key), minio.GetObjectOptions{})
 	}
-	if err := r.forEachSegment(upload); err != nil { // the first upload warms the server up
+	// The first upload warms the server up. The checkpoint lets the broker finish its one-time checks of the bucket, which a starting
+	// SeaweedFS delays. The backup does not include the topic yet, so no background round can upload it during the plain copy.
+	if err := cmp.Or(r.forEachSegment(upload), r.checkpoint(ctx)); err != nil {
 		return nil, err
 	}
 
@@ -165,7 +167,6 @@ func (r *backupRun) compareCopies(ctx context.Context) (values, error) {
 		run  func() error
 	}{
 		{"upload", func() error { return r.forEachSegment(upload) }},
-		// The topic is included only now. A round that retries the bucket could otherwise upload it during the previous step.
 		{"backup", func() error { return cmp.Or(r.enable(ctx, e.topic), r.checkpoint(ctx)) }},
 		{"download", func() error { return r.forEachSegment(download) }},
 		{"restore", func() error {
