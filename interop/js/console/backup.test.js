@@ -69,7 +69,7 @@ test("a producer has created the deleted topic again", async (t) => {
   assert.ok(!(await isDisabled(tab, "Restore")));
 
   await tab.fill({ "Restore as": "", "Replace the existing topic": true });
-  await tab.see("with 1 offset");
+  await tab.see("which has 1 offset");
   assert.ok(await isDisabled(tab, "Replace topic"));
   await tab.fill({ "Type events to confirm": "events" });
   assert.deepEqual(await tab.check("backup-replace"), []);
