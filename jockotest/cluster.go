@@ -1,14 +1,18 @@
 package jockotest
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/tool/control"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
@@ -25,6 +29,7 @@ type Cluster struct {
 	tb        testing.TB
 	local     *localcluster.Cluster
 	faults    fault.Rules
+	api       *control.API
 	authority *certs.Authority // nil without TLS
 	loopback  *virtualnet.Host // the network of the client listeners; nil for the operating system's
 }
@@ -59,14 +64,18 @@ func startCluster(tb testing.TB, local localcluster.Options, opts []Option) *Clu
 	local.Authority = c.authority
 	local.Loopback = c.loopback
 	local.Faults = &c.faults
+	local.Presence = new(presence.Tracker)
 	local.Logger = o.logger
 	c.local, err = localcluster.New(local)
 	must(tb, err)
 	for _, b := range c.local.Brokers {
 		c.Brokers = append(c.Brokers, &Broker{tb: tb, cluster: c, local: b})
 	}
+	logger := cmp.Or(o.logger, slog.New(slog.DiscardHandler))
+	c.api = control.New(control.Options{Cluster: c.local, Faults: local.Faults, Presence: local.Presence, Logger: logger})
 	c.Start()
 	tb.Cleanup(c.Stop)
+	c.SetBaseline()
 	return c
 }
 

@@ -66,9 +66,7 @@ func (f *Fault) Hits() int { return f.rule.Hits() }
 // WaitForHits waits for at least n hits. It fails the test after 30 seconds, or if n exceeds the rule's Count.
 func (f *Fault) WaitForHits(n int) {
 	f.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-	defer cancel()
-	must(f.tb, f.rule.AwaitHits(ctx, n))
+	withWaitTimeout(f.tb, func(ctx context.Context) error { return f.rule.AwaitHits(ctx, n) })
 }
 
 // Remove ends the rule and sends the responses that it delays. It may be called more than once.

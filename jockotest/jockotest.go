@@ -16,6 +16,11 @@
 //	...
 //	cluster.Brokers[1].Start()
 //
+// A test needs no client of its own to arrange the input and to check the output:
+//
+//	broker.Produce("orders", "tea", jockotest.Key("alice"))
+//	invoices := broker.WaitForRecords("invoices", 1)
+//
 // AddFault makes requests fail. Here a record is stored, but its acknowledgement is lost:
 //
 //	fault := broker.AddFault(jockotest.FaultRule{API: "Produce", Topic: "orders", DropResponse: true})
@@ -46,6 +51,7 @@ package jockotest
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"os"
@@ -132,8 +138,16 @@ func SchemaRegistry() Option { return Config(config.SchemaRegistryListener.Name,
 // Logger sets the broker's logger. By default logs are discarded.
 func Logger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
 
-// waitTimeout bounds CreateTopic and WaitForHits.
+// waitTimeout bounds each method that waits for the cluster.
 const waitTimeout = 30 * time.Second
+
+// withWaitTimeout calls f with a context that ends after waitTimeout, and fails the test if f fails.
+func withWaitTimeout(tb testing.TB, f func(context.Context) error) {
+	tb.Helper()
+	ctx, cancel := context.WithTimeoutCause(context.Background(), waitTimeout, fmt.Errorf("timed out after %v", waitTimeout))
+	defer cancel()
+	must(tb, f(ctx))
+}
 
 // must fails the test if err is not nil.
 func must(tb testing.TB, err error) {

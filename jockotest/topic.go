@@ -57,3 +57,16 @@ func (c *Cluster) CreateTopic(name string, partitions int, opts ...TopicOption) 
 		c.tb.Fatalf("jockotest: creating topic %s: %v", name, err)
 	}
 }
+
+// DeleteTopic deletes a topic, and returns when the available brokers have noticed. It fails the test if the topic does not exist,
+// or if the cluster has no majority.
+func (c *Cluster) DeleteTopic(name string) {
+	c.tb.Helper()
+	withWaitTimeout(c.tb, func(ctx context.Context) error { return c.api.DeleteTopic(ctx, name) })
+}
+
+// DeleteTopic is Cluster.DeleteTopic for the broker's cluster.
+func (b *Broker) DeleteTopic(name string) {
+	b.tb.Helper()
+	b.cluster.DeleteTopic(name)
+}

@@ -56,8 +56,9 @@ changes these and other configs on every broker, except IDs, addresses and direc
 variables do not apply.
 
 --control runs the cluster for a test, as the test kits do: in memory, on free ports, with a schema
-registry, and with an HTTP API that injects failures. It prints its addresses as one line of JSON,
-and ends when its standard input closes or its parent ends. See the control API reference.`,
+registry, and with an HTTP API that produces and reads records, injects failures and resets the
+cluster. It prints its addresses as one line of JSON, and ends when its standard input closes or
+its parent ends. See the control API reference.`,
 		Example: `  jocko dev
   jocko dev --nodes 3 --traffic
   jocko dev --port 0 --override num.partitions=6`,

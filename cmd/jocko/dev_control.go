@@ -11,13 +11,17 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/tool/control"
 )
 
@@ -49,13 +53,11 @@ func (r stopReason) Unwrap() error { return context.Canceled }
 func (d *devCommand) runControlled(ctx context.Context, in io.Reader, out, log io.Writer) (err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	go func() {
-		_, _ = io.Copy(io.Discard, in) // a read error ends the input too
-		stop(stopReason("standard input is closed; keep a pipe to it open"))
-	}()
+	// Ctrl-\ asks a JVM for a thread dump. The terminal sends that signal to the JVM's child processes too.
+	signal.Ignore(syscall.SIGQUIT)
 	go watchParent(ctx, os.Getppid(), stop)
 
-	o := localcluster.Options{Pausable: true, HoldPorts: true, Faults: new(fault.Rules)}
+	o := localcluster.Options{Pausable: true, HoldPorts: true, Faults: new(fault.Rules), Presence: new(presence.Tracker)}
 	if o.Users, err = parseDevUsers(d.users); err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func (d *devCommand) runControlled(ctx context.Context, in io.Reader, out, log i
 			return fmt.Errorf("creating the CA: %w", err)
 		}
 	}
-	defaults := config.Map{config.AdminListener.Name: "", config.SchemaRegistryListener.Name: cmp.Or(d.registry, "0")}
+	defaults := config.Map{config.AdminListener.Name: "127.0.0.1:0", config.SchemaRegistryListener.Name: cmp.Or(d.registry, "0")}
 	if len(o.Users) > 0 {
 		defaults[config.PlainSCRAMUsersEnable.Name] = "true" // an override may leave PLAIN as the only mechanism
 	}
@@ -76,9 +78,13 @@ func (d *devCommand) runControlled(ctx context.Context, in io.Reader, out, log i
 		return err
 	}
 	api := control.New(control.Options{
-		Cluster: c.Cluster, Faults: o.Faults, Token: ready.Token, Logger: c.logger,
+		Cluster: c.Cluster, Faults: o.Faults, Presence: o.Presence, Token: ready.Token, Logger: c.logger,
 		Stop: func() { stop(stopReason("the test requested it")) },
 	})
+	go func() {
+		api.ServeLines(ctx, in, out)
+		stop(stopReason("standard input is closed; keep a pipe to it open"))
+	}()
 	stop(c.serveControl(ctx, api, ready, out))
 	c.isMuted.Store(true) // so that the cause comes last
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
@@ -100,11 +106,15 @@ func (c *devCluster) serveControl(ctx context.Context, api *control.API, ready d
 	context.AfterFunc(ctx, func() { listener.Close() })
 	ready.ControlURL = "http://" + listener.Addr().String()
 	ready.BootstrapServers = strings.Join(c.Addrs(), ",")
-	if ready.SchemaRegistryURL, err = c.serveRegistry(); err != nil {
+	ready.SchemaRegistryURL, err = c.forwardToAvailable(c.Brokers[0].SchemaRegistryURL(), findRegistryAddr)
+	if err != nil {
 		return err
 	}
 	if url := c.describeConsole(); strings.HasPrefix(url, "http") {
-		ready.ConsoleURL = url
+		if ready.ConsoleURL, err = c.forwardToAvailable(url, (*node.Node).AdminAddr); err != nil {
+			return err
+		}
+		c.logger.Info("the console shows this cluster until its test ends", "url", ready.ConsoleURL)
 	}
 	for _, b := range c.Brokers {
 		ready.Brokers = append(ready.Brokers, devBroker{b.ID, b.Addr(), b.SchemaRegistryURL()})

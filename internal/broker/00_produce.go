@@ -191,6 +191,9 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	if p.request.Acks < -1 || p.request.Acks > 1 {
 		return cmp.Or(record.CheckShape(data.Records), error(protocol.ErrInvalidRequiredAcks))
 	}
+	if p.b.Presence != nil {
+		p.b.noteProducer(p.rq, topicKey{name: t.Name, id: t.TopicId}, data.Records)
+	}
 	if err := p.b.injectFault(p.rq, topicKey{name: t.Name, id: t.TopicId}, data.Index); err != nil {
 		return err
 	}

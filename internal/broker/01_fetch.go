@@ -419,6 +419,9 @@ func (f *fetch) poll() bool {
 	if f.b.FaultRules != nil {
 		f.markFaults()
 	}
+	if f.b.Presence != nil {
+		f.noteConsumer()
+	}
 	f.sessionSize = s.partitions
 	f.collectCandidates()
 	return f.read()

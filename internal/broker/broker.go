@@ -31,6 +31,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/registry"
@@ -92,7 +93,8 @@ type Options struct {
 	Lag        *lag.Meter
 	History    *history.Recorder
 	Registry   *registry.Registry
-	FaultRules *fault.Rules // nil except in a test's cluster
+	FaultRules *fault.Rules      // nil except in a test's cluster
+	Presence   *presence.Tracker // nil except in a test's cluster
 	// AwaitUploads is archiver.Archiver.AwaitUploads.
 	AwaitUploads func(context.Context, []*replica.Partition)
 	// DescribeBackup is archiver.Archiver.Describe.

@@ -17,13 +17,13 @@ func (b *Broker) injectFault(rq *Request, topic topicKey, partition int32) error
 
 func (b *Broker) matchFault(rq *Request, topic topicKey, partition int32) error {
 	// The last fetch of a consumer that has gone must not use up a rule.
-	if rq.Conn.IsInProcess() || rq.Header.Key == protocol.Fetch && rq.Conn.Context().Err() != nil {
+	hasGone := rq.Header.Key == protocol.Fetch && rq.Conn.Context().Err() != nil
+	if hasGone || !rq.isFromTestedClient() {
 		return nil
 	}
-	if t := rq.Image.TopicByID(topic.id); t != nil {
-		topic.name = t.Name
+	target := fault.Target{
+		Broker: b.Store.Self(), API: rq.Header.Key, ClientID: rq.ClientID(), Topic: rq.resolveTopicName(topic), Partition: partition,
 	}
-	target := fault.Target{Broker: b.Store.Self(), API: rq.Header.Key, ClientID: rq.ClientID(), Topic: topic.name, Partition: partition}
 	return b.FaultRules.Match(target, &rq.faults)
 }
 

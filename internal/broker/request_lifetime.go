@@ -203,6 +203,9 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 // Closed forgets a connection, and records it in the audit log if it was closed because of its client's behavior or
 // credential. It implements server.Handler.
 func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error) {
+	if b.Presence != nil {
+		b.noteClose(conn, reason, err)
+	}
 	if c, ok := conn.State.(*connection); ok && c.sasl != nil {
 		b.logins.remove(&c.sasl.login)
 	}

@@ -46,6 +46,11 @@ func (c *Controller) UpdateBackup(ctx context.Context, decide func(*metadata.Ima
 	return c.updateIf(ctx, RequireBackupRecords, decide)
 }
 
+// UpdateForTest is UpdateMirrors for any records, with which a test resets its cluster. No request can reach it.
+func (c *Controller) UpdateForTest(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	return c.updateIf(ctx, func(*metadata.Image) error { return nil }, decide)
+}
+
 func (c *Controller) updateIf(ctx context.Context, require func(*metadata.Image) error, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	rejection, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) {
 		if err := require(img); err != nil {

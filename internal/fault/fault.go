@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,6 +22,10 @@ const Unlimited = -1
 
 // AnyBroker makes a rule match the requests to all brokers.
 const AnyBroker metadata.BrokerID = -1
+
+// ConsoleClientID is the client ID of the web console. No rule matches its requests, so that looking at a paused test does not
+// change the test's outcome.
+const ConsoleClientID = "jocko-console"
 
 // Spec describes a rule. jockotest.FaultRule documents the fields.
 type Spec struct {
@@ -97,7 +102,8 @@ func (rs *Rules) Add(s Spec, broker metadata.BrokerID) (*Rule, error) {
 	if s.Error != "" {
 		code, isKnown := protocol.LookupError(s.Error)
 		if !isKnown {
-			return nil, fmt.Errorf("invalid fault rule: error %q: want a name from Kafka's protocol, such as NOT_LEADER_OR_FOLLOWER", s.Error)
+			return nil, fmt.Errorf("invalid fault rule: Kafka's protocol has no error %q. The valid names are %s",
+				s.Error, strings.Join(protocol.ListErrorNames(), ", "))
 		}
 		r.err = protocol.Reject(code, code.Name()+" was injected by a fault rule")
 	}
@@ -116,6 +122,16 @@ func (rs *Rules) Lookup(id int) *Rule {
 		return nil
 	}
 	return rs.all[id-1]
+}
+
+// RemoveAll ends all rules, like Rule.Remove.
+func (rs *Rules) RemoveAll() {
+	rs.mu.Lock()
+	all := rs.all
+	rs.mu.Unlock()
+	for _, r := range all {
+		r.Remove()
+	}
 }
 
 // Target is one partition of a request. That of an EndTxn request has no Topic.

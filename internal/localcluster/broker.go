@@ -142,7 +142,7 @@ func (b *Broker) watch(run *node.Running) {
 // newEnv returns the environment for one run, and its kill switch if it has one.
 func (b *Broker) newEnv() (node.Env, *killSwitch) {
 	o := &b.cluster.options
-	env := node.Env{FS: o.FS, Logger: o.Logger, FirstUsers: o.Users, DialSource: b.cluster.Dial, Faults: o.Faults}
+	env := node.Env{FS: o.FS, Logger: o.Logger, FirstUsers: o.Users, DialSource: b.cluster.Dial, Faults: o.Faults, Presence: o.Presence}
 	if b.memory == nil && o.Standalone && o.Loopback == nil && !o.Pausable {
 		return env, nil
 	}

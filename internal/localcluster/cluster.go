@@ -21,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
@@ -43,6 +44,7 @@ type Options struct {
 	Authority *certs.Authority  // if not nil, clients need TLS
 	Loopback  *virtualnet.Host  // the network of the client listeners; nil for the operating system's
 	Faults    *fault.Rules      // may be nil
+	Presence  *presence.Tracker // may be nil
 	Logger    *slog.Logger      // nil discards the log
 	// Launch, if not nil, replaces node.New and node.Node.Launch for each run of a broker.
 	Launch func(b *Broker, static config.Map, env node.Env) (*node.Running, error)

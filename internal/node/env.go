@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -84,6 +85,8 @@ type Env struct {
 	HasIPv6Loopback bool
 	// Faults, if not nil, makes client requests fail for a test.
 	Faults *fault.Rules
+	// Presence, if not nil, learns which clients of a test are running.
+	Presence *presence.Tracker
 }
 
 func (e Env) withDefaults() Env {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -48,6 +49,18 @@ func (n *Node) CreateTopic(ctx context.Context, spec TopicSpec, others ...*Node)
 	}
 	return nil
 }
+
+// UpdateForTest commits the metadata records that decide returns for the latest image, and waits until this node has applied them.
+// The node must be the active controller. It fails like controller.Controller.UpdateForTest.
+func (n *Node) UpdateForTest(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	return n.controller.UpdateForTest(ctx, decide)
+}
+
+// ID returns the node's ID.
+func (n *Node) ID() metadata.BrokerID { return n.store.Self() }
+
+// IsController reports whether the node believes that it is the active controller.
+func (n *Node) IsController() bool { return n.controllerClient.Active() == n.ID() }
 
 // AwaitTopics waits until the node has applied the metadata up to index, and has opened its replicas of topics. It fails when
 // ctx ends.

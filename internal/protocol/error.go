@@ -29,6 +29,17 @@ func LookupError(name string) (_ Error, found bool) {
 	return code, i >= 0 && code != 0 && name != ""
 }
 
+// ListErrorNames returns the names that LookupError finds, in alphabetical order.
+func ListErrorNames() (names []string) {
+	for _, info := range errorCodes {
+		if _, found := LookupError(info.name); found {
+			names = append(names, info.name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Error returns the name and the message.
 func (e Error) Error() string {
 	i := e.info()

@@ -19,7 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // TestOpenTimesOut checks that Open waits until the timeout and calls OnNoResponse once, after a second.
@@ -87,11 +89,11 @@ func (c *crashingConn) Read(b []byte) (int, error) {
 // TestFirstRequestOfConnectionIsRetried checks that a crash is not taken for a TLS or SASL mismatch.
 func TestFirstRequestOfConnectionIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := jockotest.Start(t)
+		cluster := startBroker(t)
 		var hasCrashed atomic.Bool
-		adm, err := Open(t.Context(), Options{Seeds: []string{b.Addr()}, Timeout: time.Minute, Name: "test", Version: "1"},
+		adm, err := Open(t.Context(), Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "test", Version: "1"},
 			kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := b.Dial(ctx, network, addr)
+				conn, err := cluster.Dial(ctx, network, addr)
 				return &crashingConn{Conn: conn, key: kmsg.CreateTopics, hasCrashed: &hasCrashed}, err
 			}))
 		if err != nil {
@@ -153,15 +155,36 @@ func TestOpenSeeds(t *testing.T) {
 	}
 }
 
+// startBroker starts a broker with pairs of config keys and values. It replaces jockotest, which imports this package.
+func startBroker(t *testing.T, config ...string) *localcluster.Cluster {
+	t.Helper()
+	o := localcluster.Options{Nodes: 1, Standalone: true, Config: map[string]string{"admin.listener": ""}}
+	for i := 0; i < len(config); i += 2 {
+		o.Config[config[i]] = config[i+1]
+	}
+	if timing.IsVirtual() {
+		o.Loopback = virtualnet.New().Host("127.0.0.1")
+	}
+	cluster, err := localcluster.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := cluster.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := cluster.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return cluster
+}
+
 // connect starts an in-process broker and returns a client for it.
 func connect(t *testing.T, config ...string) Client {
 	t.Helper()
-	var opts []jockotest.Option
-	for i := 0; i < len(config); i += 2 {
-		opts = append(opts, jockotest.Config(config[i], config[i+1]))
-	}
 	c, err := Open(t.Context(), Options{
-		Seeds:   []string{jockotest.Start(t, opts...).Addr()},
+		Seeds:   startBroker(t, config...).Addrs(),
 		Timeout: 10 * time.Second, Name: "test", Version: "1",
 	}, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {

@@ -13,8 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/travisjeffery/jocko/jockotest"
 )
 
 // openWithoutCoordinator returns a client whose next *failures FindCoordinator requests get COORDINATOR_NOT_AVAILABLE.
@@ -54,7 +52,7 @@ func openWithoutCoordinator(t *testing.T, timeout time.Duration, failures *atomi
 			_, _ = client.Write(response)
 		}
 	}
-	seeds := []string{jockotest.Start(t).Addr()}
+	seeds := startBroker(t).Addrs()
 	adm, err := Open(t.Context(), Options{Seeds: seeds, Timeout: time.Minute, Name: "test", Version: "1"}, kgo.RetryTimeout(timeout),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			broker, err := new(net.Dialer).DialContext(ctx, network, address)

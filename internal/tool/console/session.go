@@ -24,6 +24,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -86,7 +87,7 @@ func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client,
 		opts = append(opts, kgo.SASL(s.mechanism))
 	}
 	return client.Open(ctx, client.Options{
-		Seeds: s.opt.Seeds(), Timeout: brokerTimeout, Name: "jocko-console", Version: client.KafkaRelease,
+		Seeds: s.opt.Seeds(), Timeout: brokerTimeout, Name: fault.ConsoleClientID, Version: client.KafkaRelease,
 	}, opts...)
 }
 

@@ -28,8 +28,8 @@ func (a *API) apply(r *http.Request) (any, error) {
 	if err := a.checkMajority(); err != nil {
 		return nil, err
 	}
-	a.applyMu.Lock()
-	defer a.applyMu.Unlock()
+	a.changeMu.Lock()
+	defer a.changeMu.Unlock()
 	ctx, cancel := withTimeout(r.Context(), defaultTimeout)
 	defer cancel()
 	if err := a.applyResources(ctx, resources); err != nil {
@@ -58,6 +58,15 @@ func (a *API) applyResources(ctx context.Context, resources *declared.Resources)
 	}
 	_, err = plan.Apply(ctx)
 	return err
+}
+
+type topicDeletion struct {
+	wait
+	Topic string `json:"topic"`
+}
+
+func (a *API) serveDeleteTopic(r *http.Request, body topicDeletion) (any, error) {
+	return empty{}, a.DeleteTopic(r.Context(), body.Topic)
 }
 
 // comparePassword avoids setting an unchanged password, which would end the user's sessions.

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,6 +26,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/localcluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -37,29 +40,38 @@ const (
 	attemptTimeout = 2 * time.Second
 )
 
-// Options configures an API. All fields are required.
+// Options configures an API. Token and Stop are required only to serve calls over HTTP or as lines.
 type Options struct {
-	Cluster *localcluster.Cluster
-	Faults  *fault.Rules // those of Cluster
-	Token   string
-	Logger  *slog.Logger
-	Stop    func() // ends the process
+	Cluster  *localcluster.Cluster
+	Faults   *fault.Rules      // those of Cluster
+	Presence *presence.Tracker // that of Cluster
+	Token    string
+	Logger   *slog.Logger
+	Stop     func() // ends the process
 }
 
-// API is the handler of the control API.
+// API is the handler of the control API. Its exported methods are the calls that jockotest offers too.
 type API struct {
 	opt Options
 	mux *http.ServeMux
 
-	applyMu   sync.Mutex // tests that share a cluster may declare the same topics at once
 	brokersMu sync.Mutex // serializes the actions on brokers
+
+	// changeMu serializes /apply, SetBaseline and Reset, which tests that share a cluster may call at once. It guards baseline.
+	changeMu sync.Mutex
+	baseline baseline
 }
 
 // New returns the API of a cluster.
 func New(o Options) *API {
-	a := &API{opt: o, mux: http.NewServeMux()}
+	a := &API{opt: o, mux: http.NewServeMux(), baseline: baseline{image: metadata.Empty()}}
 	for pattern, call := range map[string]func(*http.Request) (any, error){
 		"POST /apply":                 a.apply,
+		"POST /delete-topic":          withBody(a.serveDeleteTopic),
+		"POST /produce":               withBody(a.serveProduce),
+		"POST /records":               withBody(a.serveRecords),
+		"POST /baseline":              withBody(func(r *http.Request, _ wait) (any, error) { return empty{}, a.SetBaseline(r.Context()) }),
+		"POST /reset":                 withBody(func(r *http.Request, _ wait) (any, error) { return empty{}, a.Reset(r.Context()) }),
 		"POST /brokers/{id}/{action}": withBody(a.changeBroker),
 		"POST /wait/leader":           withBody(a.awaitLeader),
 		"POST /move-leader":           withBody(a.moveLeader),
@@ -91,12 +103,17 @@ func New(o Options) *API {
 	return a
 }
 
-// StartCluster starts the brokers, and waits until they know each other. It fails like localcluster.Cluster.Start.
+// StartCluster starts the brokers, waits until they know each other, and sets the baseline. It fails like localcluster.Cluster.Start.
 func (a *API) StartCluster(ctx context.Context) error {
 	if err := a.opt.Cluster.Start(ctx); err != nil {
 		return err
 	}
-	return a.awaitMetadata(ctx)
+	if err := a.awaitMetadata(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := withTimeout(ctx, defaultTimeout)
+	defer cancel()
+	return a.SetBaseline(ctx)
 }
 
 // ServeHTTP checks the token and serves a call.
@@ -111,7 +128,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type empty struct{}
 
 func respond(w http.ResponseWriter, status int, result any) {
-	body, _ := json.Marshal(result) // results have only strings and integers
+	body, _ := json.Marshal(result) // no result has a type that JSON cannot represent
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
@@ -219,20 +236,31 @@ func (a *API) pollBrokers(ctx context.Context, check func(context.Context, clien
 }
 
 // connect returns a client of the available brokers that needs no credentials. The caller must close it.
-func (a *API) connect(ctx context.Context) (client.Client, error) {
+func (a *API) connect(ctx context.Context, extra ...kgo.Opt) (client.Client, error) {
 	nodes, err := a.opt.Cluster.AvailableNodes()
 	if err != nil {
 		return client.Client{}, err
 	}
 	options := client.Options{Seeds: []string{nodes[0].Addr()}, Timeout: defaultTimeout, Name: "jocko-control", Version: client.KafkaRelease}
-	return client.Open(ctx, options, kgo.Dialer(func(_ context.Context, network, addr string) (net.Conn, error) {
-		for _, n := range nodes {
-			if n.Addr() == addr {
-				return n.DialInProcess(), nil
-			}
+	return client.Open(ctx, options, append(extra, kgo.Dialer(a.dial))...)
+}
+
+// dial connects to the available broker that has an address.
+func (a *API) dial(_ context.Context, network, addr string) (net.Conn, error) {
+	nodes, _ := a.opt.Cluster.AvailableNodes() // without a node, the connection is refused
+	for _, n := range nodes {
+		if hasAddress(n, addr) {
+			return n.DialInProcess(), nil
 		}
-		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
-	}))
+	}
+	return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+}
+
+// hasAddress reports whether a node listens at a host:port, or advertises it.
+func hasAddress(n *node.Node, addr string) bool {
+	isAdvertised := func(l metadata.Listener) bool { return net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))) == addr }
+	registered := n.Image().Broker(n.ID())
+	return n.Addr() == addr || registered != nil && slices.ContainsFunc(registered.Listeners, isAdvertised)
 }
 
 // latestImage returns the newest metadata of the available brokers.

@@ -20,6 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/tool/control"
 	"github.com/travisjeffery/jocko/internal/virtualnet"
@@ -31,16 +32,20 @@ type fixture struct {
 	api     *control.API
 }
 
-// start starts a cluster with SASL and ACLs, which the API must not depend on.
-func start(t *testing.T, nodes int) *fixture {
+// start starts a cluster with SASL and ACLs, which the API must not depend on. overrides has pairs of config keys and values.
+func start(t *testing.T, nodes int, overrides ...string) *fixture {
 	o := localcluster.Options{
-		Nodes: nodes, Standalone: nodes == 1, Pausable: true, Faults: new(fault.Rules), Users: map[string]string{"admin": "admin"},
+		Nodes: nodes, Standalone: nodes == 1, Pausable: true, Faults: new(fault.Rules), Presence: new(presence.Tracker),
+		Users: map[string]string{"admin": "admin"},
 		Config: config.Map{
 			"group.share.heartbeat.interval.ms": "200", "group.share.min.heartbeat.interval.ms": "200",
 			"admin.listener": "", "schema.registry.listener": "0",
 			"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:admin",
 		},
 		OnFailure: func(b *localcluster.Broker, err error) { t.Errorf("broker %d: %v", b.ID, err) },
+	}
+	for i := 0; i < len(overrides); i += 2 {
+		o.Config[overrides[i]] = overrides[i+1]
 	}
 	o.HoldPorts = !timing.IsVirtual()
 	if timing.IsVirtual() {
@@ -52,7 +57,9 @@ func start(t *testing.T, nodes int) *fixture {
 	f.cluster, err = localcluster.New(o)
 	f.must(err)
 	t.Cleanup(func() { f.must(f.cluster.Stop()) })
-	f.api = control.New(control.Options{Cluster: f.cluster, Faults: o.Faults, Token: "token", Logger: slog.New(slog.DiscardHandler)})
+	f.api = control.New(control.Options{
+		Cluster: f.cluster, Faults: o.Faults, Presence: o.Presence, Token: "token", Logger: slog.New(slog.DiscardHandler),
+	})
 	f.must(f.api.StartCluster(t.Context()))
 	return f
 }
@@ -70,6 +77,9 @@ func (f *fixture) run(script string) {
 	f.t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		call, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
+		if call == "" {
+			continue
+		}
 		want, wantsFailure := strings.CutPrefix(want, "!")
 		if call[0] == '/' {
 			call = "POST " + call
@@ -87,8 +97,11 @@ func (f *fixture) run(script string) {
 
 // connect logs in a user whose password is its name.
 func (f *fixture) connect(user string, opts ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(f.cluster.Addrs()...), kgo.Dialer(f.cluster.Dial),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.SASL(plain.Auth{User: user, Pass: user}.AsMechanism()))...)
+	defaults := []kgo.Opt{
+		kgo.SeedBrokers(f.cluster.Addrs()...), kgo.Dialer(f.cluster.Dial),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.SASL(plain.Auth{User: user, Pass: user}.AsMechanism()),
+	}
+	cl, err := kgo.NewClient(append(defaults, opts...)...)
 	f.must(err)
 	f.t.Cleanup(cl.Close)
 	return cl
@@ -129,7 +142,8 @@ func TestMistakesFailAtOnce(t *testing.T) {
 			/faults {"api": "Produce", "delay_ms": 1, "partition": -1} => !negative
 			/faults {"api": "Produce", "delay_ms": 1, "count": 0} => !count 0
 			/faults {"api": "Produce", "delay_ms": 1, "topic": "t*"} => !t*
-			/faults {"api": "Produce", "error": "NONE"} => !error "NONE"
+			/faults {"api": "Produce", "error": "NONE"} => !has no error "NONE"
+			/faults {"api": "Produce", "error": "NOT_LEADER_FOR_PARTITION"} => !, NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, 
 			/faults {"api": "EndTxn", "delay_ms": 1, "topic": "t"} => !has no topic
 			GET /faults/1 => !no fault rule 1
 			/faults {"api": "Produce", "error": "UNKNOWN_SERVER_ERROR", "topic": null}

@@ -8,9 +8,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -153,8 +150,9 @@ func (a *API) checkZeroLag(ctx context.Context, adm client.Client, g client.Grou
 
 // findLogEnd returns the leader's end offset. With acks=1, an acknowledged record can be above the high watermark.
 func (a *API) findLogEnd(t *metadata.Topic, partition int32) (int64, error) {
-	if leader := t.Partitions[partition].Leader; a.checkAvailable(leader) == nil {
-		if n := a.opt.Cluster.Brokers[leader-1].Node(); n != nil {
+	nodes, _ := a.opt.Cluster.AvailableNodes() // without a node, there is no leader
+	for _, n := range nodes {
+		if n.ID() == t.Partitions[partition].Leader {
 			return n.LogEnd(t.Name, partition)
 		}
 	}
@@ -165,22 +163,10 @@ func (a *API) findLogEnd(t *metadata.Topic, partition int32) (int64, error) {
 // past those.
 func checkNoRecords(ctx context.Context, adm client.Client, t *metadata.Topic, partition int32, offset, end int64) error {
 	for offset < end {
-		wanted := kmsg.NewFetchRequestTopicPartition()
-		wanted.Partition = partition
-		wanted.FetchOffset = offset
-		wanted.PartitionMaxBytes = 64 << 10
-		req := kmsg.NewPtrFetchRequest()
-		req.IsolationLevel = client.ReadCommitted
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, TopicID: t.ID, Partitions: []kmsg.FetchRequestTopicPartition{wanted}}}
-		resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(t.Partitions[partition].Leader)))
-		if err != nil {
-			return err
-		}
-		options := kgo.ProcessFetchPartitionOpts{Offset: offset, IsolationLevel: kgo.ReadCommitted()}
-		fetched, next := kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+		fetched, next, err := fetchCommitted(ctx, adm, t, partition, offset)
 		switch {
-		case fetched.Err != nil:
-			return fetched.Err
+		case err != nil:
+			return err
 		case len(fetched.Records) > 0:
 			return fmt.Errorf("the end offset is %d", end)
 		case next > offset:

@@ -38,6 +38,11 @@ func (a *API) lookupTopic(name string) (*metadata.Topic, error) {
 	return nil, fmt.Errorf("topic %q does not exist", name)
 }
 
+func (a *API) hasTopic(name string) bool {
+	_, err := a.lookupTopic(name)
+	return err == nil
+}
+
 func (a *API) lookupPartition(at leaderWait) (partitionStatus, error) {
 	t, err := a.lookupTopic(at.Topic)
 	if err != nil {

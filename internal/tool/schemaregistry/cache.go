@@ -92,7 +92,7 @@ func (c *cache) get(id int) (*compiledSchema, error) {
 func (c *cache) put(id int, s *compiledSchema, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.Is(err, errUnavailable) {
+	if errors.Is(err, ErrUnavailable) {
 		if !c.outage.active() { // Concurrent loads count once.
 			c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
 			c.outage = failure{err, time.Now().Add(c.backoff)}

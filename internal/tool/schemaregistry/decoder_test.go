@@ -375,7 +375,7 @@ func TestUnavailableRegistryBacksOff(t *testing.T) {
 			handler = fail
 			for i := range uint32(600) {
 				time.Sleep(time.Second)
-				if _, err := d.Decode(t.Context(), encode(2+i, "")); !errors.Is(err, errUnavailable) {
+				if _, err := d.Decode(t.Context(), encode(2+i, "")); !errors.Is(err, ErrUnavailable) {
 					t.Fatalf("%s: %v", name, err)
 				}
 			}

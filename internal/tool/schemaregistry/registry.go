@@ -20,11 +20,11 @@ const (
 	maxSchemaBytes = 4 << 20          // of a response
 )
 
-// errUnavailable marks a failure that would affect any schema ID.
-var errUnavailable = errors.New("schema registry request failed")
+// ErrUnavailable marks a failure that would affect any schema ID.
+var ErrUnavailable = errors.New("schema registry request failed")
 
 // errNoRegistry is cached like an outage, because the registry may be enabled later.
-var errNoRegistry = fmt.Errorf("%w: %w", errUnavailable, ErrNotEncoded)
+var errNoRegistry = fmt.Errorf("%w: %w", ErrUnavailable, ErrNotEncoded)
 
 // loadSchema requests a schema and its references, and compiles them.
 func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, error) {
@@ -68,20 +68,20 @@ func isNotFound(r *sr.ResponseError) bool {
 	return r.StatusCode == http.StatusNotFound && r.ErrorCode/100 == http.StatusNotFound
 }
 
-// describeRequestError returns a short error, which wraps errUnavailable unless it is specific to one schema.
+// describeRequestError returns a short error, which wraps ErrUnavailable unless it is specific to one schema.
 func describeRequestError(err error) error {
 	var r *sr.ResponseError
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return fmt.Errorf("response exceeds %d MiB", maxSchemaBytes>>20)
 	case !errors.As(err, &r):
-		return fmt.Errorf("%w: %s", errUnavailable, strings.TrimPrefix(describeError(err).Error(), "schema registry: ")) // A timeout here is not the caller's.
+		return fmt.Errorf("%w: %s", ErrUnavailable, strings.TrimPrefix(describeError(err).Error(), "schema registry: ")) // A timeout here is not the caller's.
 	}
 	err = fmt.Errorf("GET %s: HTTP %d: %.200q", r.URL, r.StatusCode, r.Error())
 	if isNotFound(r) || r.StatusCode == http.StatusForbidden {
 		return err
 	}
-	return fmt.Errorf("%w: %w", errUnavailable, err)
+	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
 // loadReferences requests the schemas that s refers to, directly or indirectly.

@@ -1,0 +1,52 @@
+package jockotest_test
+
+import (
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+func TestProduceAndReadWithoutAClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker := jockotest.Start(t, jockotest.Config("node.id", "7"), jockotest.Config("advertised.listeners", "PLAINTEXT://shop:1"))
+		broker.CreateTopic("orders", 2)
+		at := time.UnixMilli(5)
+		produced := broker.Produce("orders", map[string]string{"item": "<tea>"},
+			jockotest.Key([]byte{0xff}), jockotest.Header("trace", "a"), jockotest.Partition(1), jockotest.Timestamp(at))
+		want := jockotest.Record{
+			Topic: "orders", Partition: 1, Timestamp: at, Key: "\xff", KeyBytes: []byte{0xff},
+			Value: `{"item":"<tea>"}`, ValueBytes: []byte(`{"item":"<tea>"}`), Headers: map[string]string{"trace": "a"},
+		}
+		if got := broker.Records("orders"); !reflect.DeepEqual(got, []jockotest.Record{want}) || !reflect.DeepEqual(produced, want) {
+			t.Errorf("produced %+v and read %+v, want %+v", produced, got, want)
+		}
+
+		time.AfterFunc(time.Second, func() { broker.Produce("orders", nil) })
+		if got := broker.WaitForRecords("orders", 2); len(got) != 2 || got[1].ValueBytes != nil {
+			t.Errorf("got %+v, want a tombstone as the second record", got)
+		}
+
+		broker.DeleteTopic("orders")
+		broker.CreateTopic("orders", 1)
+	})
+}
+
+func TestResetOfASharedCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := jockotest.StartCluster(t, 3)
+		cluster.CreateTopic("orders", 2)
+		cluster.SetBaseline()
+		for range 2 {
+			cluster.CreateTopic("invoices", 1)
+			if r := cluster.Produce("orders", "tea", jockotest.Partition(1)); r.Offset != 0 {
+				t.Errorf("the first record has the offset %d", r.Offset)
+			}
+			cluster.Brokers[0].Kill()
+			cluster.Brokers[1].Isolate()
+			cluster.Reset()
+		}
+	})
+}
