@@ -181,7 +181,7 @@ func checkArchive(t *testing.T, clone, dist string) {
 		t.Errorf("jocko version printed %q, want %s and commit %s", out, testVersion, commit)
 	}
 
-	// The binary's build information lists the linked modules independently of go-licenses.
+	// The binary's build information lists the linked modules independently of the script that writes the notices.
 	notices := readFile(t, dir+"/THIRD_PARTY_NOTICES.txt")
 	modules := regexp.MustCompile(`(?m)^\tdep\t(\S+)`).FindAllStringSubmatch(run(t, "go", "version", "-m", dir+"/jocko"), -1)
 	if len(modules) < 20 {

@@ -15,11 +15,15 @@ PLATFORMS = {
     "windows-arm64": "win_arm64",
 }
 
+# A binary that was built for the local machine may be linked to its C library, so its wheel must not claim to be portable.
+LOCAL_PLATFORMS = PLATFORMS | {"linux-amd64": "linux_x86_64", "linux-arm64": "linux_aarch64"}
+
 
 class AddBinary(BuildHookInterface):
     def initialize(self, version, build_data):
         binary = Path(os.environ["KIT_BINARY"])
         target = binary.parent.name
         build_data["pure_python"] = False
-        build_data["tag"] = f"py3-none-{PLATFORMS[target]}"
+        platforms = LOCAL_PLATFORMS if "KIT_IS_LOCAL" in os.environ else PLATFORMS
+        build_data["tag"] = f"py3-none-{platforms[target]}"
         build_data["force_include"][str(binary)] = f"jocko/bin/{binary.name}"
