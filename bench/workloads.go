@@ -211,12 +211,18 @@ var workloads = []*workload{
 	{
 		name: "fixture-standalone", title: "start and stop of the Java test kit, against Spring's embedded Kafka", placement: free,
 		ownBrokers: true, run: fixtureRun(1),
-		goals: []goal{lower("cold ms", 0, 0.1).atMost(250), lower("warm ms", 0, 0.1).atMost(250), lower("peak RSS MiB", 0, 1).atMost(60)},
+		goals: []goal{
+			lower("cold ms", 0, 0.1).atMost(250), lower("warm ms", 0, 0.1).atMost(250), lower("peak RSS MiB", 0, 1).atMost(60),
+			lower("reset ms", 0, 0).atMost(50),
+		},
 	},
 	{
 		name: "fixture-cluster", title: "fixture-standalone with three nodes", placement: free,
 		ownBrokers: true, run: fixtureRun(3),
-		goals: []goal{lower("cold ms", 0, 0.1).atMost(1500), lower("warm ms", 0, 0.1).atMost(1500), lower("peak RSS MiB", 0, 1)},
+		goals: []goal{
+			lower("cold ms", 0, 0.1).atMost(1500), lower("warm ms", 0, 0.1).atMost(1500), lower("peak RSS MiB", 0, 1),
+			lower("reset ms", 0, 0).atMost(50),
+		},
 	},
 	{
 		name: "startup-standalone", title: "start of an empty node to the first acknowledgement", placement: free,

@@ -130,11 +130,23 @@ func expectStatus(t *testing.T, method, url, token string, want int) {
 	resp.Body.Close()
 }
 
-func TestDevRegistryOutlivesTheFirstBroker(t *testing.T) {
+func TestDevRegistryAndConsoleOutliveTheFirstBroker(t *testing.T) {
 	_, redirection := openInput(t)
 	ready := readDevReady(startDev(t, "exec "+redirection, []string{"--control", "--nodes", "3"}))
 	expectStatus(t, http.MethodPost, ready.ControlURL+"/brokers/1/kill", ready.Token, http.StatusOK)
 	expectStatus(t, http.MethodGet, ready.SchemaRegistryURL+"/subjects", "", http.StatusOK)
+	expectStatus(t, http.MethodGet, ready.ConsoleURL, "", http.StatusOK)
+}
+
+func TestDevControlSurvivesARequestForAThreadDump(t *testing.T) {
+	_, redirection := openInput(t)
+	p := startDev(t, "exec "+redirection, []string{"--control"})
+	ready := readDevReady(p)
+	p.signal(syscall.SIGQUIT)
+	expectStatus(t, http.MethodPost, ready.ControlURL+"/stop", ready.Token, http.StatusOK)
+	if code := p.wait(); code != exitOK {
+		t.Errorf("exit code %d:\n%s", code, p.stderr.text())
+	}
 }
 
 func TestDevControlEnds(t *testing.T) {

@@ -52,6 +52,8 @@ type activity struct {
 	topics     map[string]bool
 }
 
+func (a *activity) isOnlyProducer() bool { return !a.isMember && !a.isConsumer }
+
 func (a *activity) add(other *activity) {
 	a.isMember = a.isMember || other.isMember
 	a.isConsumer = a.isConsumer || other.isConsumer
@@ -99,6 +101,8 @@ func (t *Tracker) NoteClose(conn any, isClosedByClient bool) {
 
 // AwaitRunning returns the clients that are running. All brokers must be available. It waits for at most three seconds for the
 // consumers whose connections a broker has closed, and then forgets those that have not reconnected. It stops waiting when ctx ends.
+//
+// An idle producer has no reason to reconnect, so nothing shows whether it is still running. It counts as running in this call only.
 func (t *Tracker) AwaitRunning(ctx context.Context) Clients {
 	deadline := time.Now().Add(reconnectDelay)
 	for isWaiting := t.hasOpenConnections() || t.expectsConsumer(); isWaiting && ctx.Err() == nil; {
@@ -107,8 +111,13 @@ func (t *Tracker) AwaitRunning(ctx context.Context) Clients {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	clear(t.interrupted)
 	running := Clients{Members: make(map[string]bool), Topics: make(map[string]bool)}
+	for _, a := range t.interrupted {
+		if a.isOnlyProducer() {
+			maps.Copy(running.Topics, a.topics)
+		}
+	}
+	clear(t.interrupted)
 	for _, a := range t.open {
 		maps.Copy(running.Topics, a.topics)
 		if a.isMember {
@@ -124,12 +133,12 @@ func (t *Tracker) hasOpenConnections() bool {
 	return len(t.open) > 0
 }
 
-// expectsConsumer reports whether an interrupted consumer has yet to reconnect. An idle producer has no reason to reconnect.
+// expectsConsumer reports whether an interrupted consumer has yet to reconnect.
 func (t *Tracker) expectsConsumer() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range t.interrupted {
-		if a.isMember || a.isConsumer {
+		if !a.isOnlyProducer() {
 			return true
 		}
 	}

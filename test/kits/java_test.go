@@ -11,7 +11,7 @@ func TestJava(t *testing.T) {
 	if *kitsDir != "" {
 		isolateMaven(t)
 	}
-	p := newProject(t, "Java", "java")
+	p := newProject(t, "testing-java.md", "java")
 	const (
 		mvn      = "mvn -B -ntp test -Dtest="
 		option   = " -Djunit.jupiter.execution.parallel."
@@ -21,7 +21,7 @@ func TestJava(t *testing.T) {
 	)
 
 	t.Run("calls", func(t *testing.T) { p.pass(t, mvn+"Calls") })
-	t.Run("scopes", func(t *testing.T) { p.pass(t, scopes, "Tests run: 11,") })
+	t.Run("scopes", func(t *testing.T) { p.pass(t, scopes, "Tests run: 15,") })
 	t.Run("log", func(t *testing.T) { p.fail(t, mvn+"Runner#assertion+timeout", loggedTopic, "before-the-timeout") })
 	t.Run("death", func(t *testing.T) {
 		output := p.fail(t, mvn+"'*Runner#death'", "jocko exited with code 137", "Tests run: 2, Failures: 0, Errors: 2")
@@ -49,7 +49,7 @@ func TestJava(t *testing.T) {
 	})
 	t.Run("Spring Boot 3", func(t *testing.T) {
 		p.pass(t, `sed 's/>4.2.0</>3.5.16</; s/boot\(<.*>\)spring-boot-starter-kafka/kafka\1spring-kafka/' pom.xml >boot3.xml`)
-		p.pass(t, "rm -r target; "+scopes+" -f boot3.xml", "v3.5.16", "Tests run: 11,")
+		p.pass(t, "rm -r target; "+scopes+" -f boot3.xml", "v3.5.16", "Tests run: 15,")
 	})
 }
 

@@ -12,10 +12,11 @@ import (
 )
 
 func TestNode(t *testing.T) {
-	p := newProject(t, "Node.js", "node")
-	p.pass(t, "npm install --save-dev --ignore-scripts jest@30.5.2 typescript@7.1.2 @types/node@20.19.43")
+	p := newProject(t, "testing-nodejs.md", "node")
+	p.pass(t, "npm install --save-dev --ignore-scripts jest@30.5.2 typescript@7.1.2 @types/node@20.19.43 msw@2.15.0 nock@15.0.7")
 
 	t.Run("calls", func(t *testing.T) { p.pass(t, "npx vitest run --testTimeout 60000 calls") })
+	t.Run("HTTP mocks", func(t *testing.T) { p.pass(t, "node --test mocks.mjs") })
 	t.Run("types", func(t *testing.T) { p.pass(t, "npx tsc") })
 	t.Run("package", func(t *testing.T) {
 		p.pass(t, "for dir in node_modules/@jocko/*; do ls $dir/{LICENSE,THIRD_PARTY_NOTICES.txt}; done")
@@ -44,6 +45,9 @@ func TestNode(t *testing.T) {
 			p.fail(t, fmt.Sprintf(format, "unset"), "the cluster is undefined")
 			p.fail(t, fmt.Sprintf(format, "assertion"), loggedTopic)
 			p.fail(t, fmt.Sprintf(format, "timeout"), loggedTopic)
+			// The runner must exit long before this binary would be ready.
+			p.fail(t, `printf '#!/bin/sh\nexec sleep 600' >slow; chmod +x slow; export JOCKO_BINARY=./slow; SECONDS=0; `+
+				fmt.Sprintf(format, "slowly")+` || { echo "in time: $((SECONDS < 45))"; false; }`, "in time: 1")
 			p.fail(t, fmt.Sprintf(format, "death"), "jocko was killed by signal SIGKILL")
 			p.killRunner(t, fmt.Sprintf(format, "hang"))
 		})

@@ -23,8 +23,8 @@ type project struct {
 	env []string
 }
 
-// newProject follows the guide's section for a language, and then adds the files in testdata/DIR.
-func newProject(t *testing.T, language, dir string) *project {
+// newProject follows the guide's page for a language, and then adds the files in testdata/DIR.
+func newProject(t *testing.T, page, dir string) *project {
 	if *kitsDir == "" {
 		t.Skip("needs the built kits: run bash .ci/full kits")
 	}
@@ -33,7 +33,7 @@ func newProject(t *testing.T, language, dir string) *project {
 		env: []string{"KITS=" + filepath.ToSlash(*kitsDir), "PATH=" + pathWithoutGo(t), "JOCKO_BINARY=", "NO_COLOR=1"},
 	}
 	p.fail(t, "command -v go")
-	p.followGuide(t, language)
+	p.followGuide(t, readPage(t, page))
 	must(t, os.CopyFS(p.dir, os.DirFS(filepath.Join("testdata", dir))))
 	return p
 }
@@ -59,15 +59,16 @@ func pathWithoutGo(t *testing.T) string {
 
 var codeBlock = regexp.MustCompile("(?s)(?:`([\\w./-]+)`:\n\n)?```(\\w+)\n(.*?)```")
 
-// followGuide processes the code blocks of a section in order. It runs sh, which must fail if it ends with "# fails", and
+func readPage(t *testing.T, name string) string {
+	return strings.ReplaceAll(readFile(t, "../../docs/getting-started/"+name), "\r\n", "\n")
+}
+
+// followGuide processes the code blocks of a text in order. It runs sh, which must fail if it ends with "# fails", and
 // finds text in that output. It applies a diff to, and saves any other block as, the file that is named before it.
-func (p *project) followGuide(t *testing.T, language string) {
-	page := strings.ReplaceAll(readFile(t, "../../docs/getting-started/testing.md"), "\r\n", "\n")
-	_, section, _ := strings.Cut(page, "\n## "+language+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	wantText(t, section, "# fails\n", "```text", "```diff")
+func (p *project) followGuide(t *testing.T, guide string) {
+	wantText(t, guide, "```sh")
 	var output string
-	for _, block := range codeBlock.FindAllStringSubmatch(section, -1) {
+	for _, block := range codeBlock.FindAllStringSubmatch(guide, -1) {
 		name, kind, text := block[1], block[2], block[3]
 		file := filepath.Join(p.dir, name)
 		switch {

@@ -1,16 +1,23 @@
 package kits_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // The failing scenarios create this topic from two halves, so that only the broker's log can show its name.
 const loggedTopic = "in-the-log"
 
 func TestPython(t *testing.T) {
-	p := newProject(t, "Python", "python")
-	p.pass(t, "venv/bin/pip install -q pytest-xdist==3.9.0 mypy==2.5.0")
+	p := newProject(t, "testing-python.md", "python")
+	_, lostAck, _ := strings.Cut(readPage(t, "testing.md"), "\n## Find a bug with a lost acknowledgement\n")
+	lostAck, _, _ = strings.Cut(lostAck, "\n## ")
+	p.followGuide(t, lostAck)
+	p.pass(t, "venv/bin/pip install -q pytest-xdist==3.9.0 mypy==2.5.0 vcrpy==10.0.0")
 	const pytest = "venv/bin/pytest -W error "
 
 	t.Run("calls", func(t *testing.T) { p.pass(t, pytest+"calls.py") })
+	t.Run("HTTP mocks", func(t *testing.T) { p.pass(t, pytest+"mocks.py") })
 	t.Run("types", func(t *testing.T) {
 		p.pass(t, "venv/bin/mypy --strict -p jocko -m calls")
 		p.pass(t, "venv/bin/mypy --strict -p jocko --platform win32")

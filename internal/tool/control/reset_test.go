@@ -105,6 +105,7 @@ func TestResetRestoresTheBaseline(t *testing.T) {
 				bob := f.connect("bob")
 				f.produce(bob, 0)
 				bob.Close()
+				synctest.Wait() // otherwise the next kill could close the connection first
 			}
 		})
 	}
@@ -242,6 +243,20 @@ func TestOnlyClientsWithStateKeepATopic(t *testing.T) {
 			GET /faults/1 => "hits":0
 			/reset
 			/records {"topic": "t"} => !does not exist`)
+	})
+}
+
+func TestIdleProducerKeepsItsTopicAcrossAKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1)
+		f.run(`/apply topics: [{name: t}]`)
+		producer := f.connect("admin")
+		f.produce(producer, 0)
+		f.run(`
+			/brokers/1/kill
+			/reset`)
+		f.produce(producer, 0)
+		f.run(`/records {"topic": "t"} => {"records":[{"topic":"t","partition":0,"offset":1,`)
 	})
 }
 

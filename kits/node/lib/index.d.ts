@@ -43,9 +43,12 @@ export class Cluster {
   readonly bootstrapServers: string;
   /** Empty if the config disables the registry. */
   readonly schemaRegistryUrl: string;
+  /** The URL at which a browser shows the cluster's topics and groups. It is empty if the config disables the console. */
+  readonly consoleUrl: string;
   /** With `tls`, the path of the CA's certificate in PEM. */
   readonly caFile: string | undefined;
-  readonly brokers: readonly Broker[];
+  /** The brokers' addresses, as in `new Kafka({ brokers: jocko.brokers })`. To stop or kill a broker, use `broker(id)`. */
+  readonly brokers: string[];
   /** The ID of the process that runs all brokers. */
   readonly pid: number;
   /** Aborted with the cause if that process dies. */
@@ -59,6 +62,24 @@ export class Cluster {
   apply(document: string | object): Promise<void>;
   /** Declares a topic and waits until the brokers serve it. */
   createTopic(name: string, options?: TopicOptions): Promise<void>;
+  /** Deletes a topic and waits until the brokers have noticed. Rejects if the topic does not exist. */
+  deleteTopic(name: string): Promise<void>;
+  /** Stores a record with acks=all, and returns the stored record. A string or a Buffer stands for `{ value }`. */
+  produce(topic: string, record: NewRecord | string | Uint8Array, options?: WaitOptions): Promise<JockoRecord>;
+  /**
+   * Waits until the topic has at least `count` committed records, by default 0, and returns all of its records. The records
+   * of a partition are in the order of their offsets, and the partitions are merged by timestamp.
+   */
+  records<Value = any, Key = any>(topic: string, options?: WaitOptions & { count?: number }): Promise<JockoRecord<Value, Key>[]>;
+  /**
+   * Returns the cluster to its baseline, which is its state at the start unless `setBaseline` was called. It removes all
+   * records, groups and fault rules, makes all brokers available, and restores the topics, configs, schemas, users, ACLs and
+   * quotas. Clients that are still running keep working: their topics are emptied instead of being recreated, so the offsets
+   * continue where they were.
+   */
+  reset(options?: WaitOptions): Promise<void>;
+  /** Makes the current topics, configs, schemas, users, ACLs and quotas the state to which `reset` returns. */
+  setBaseline(): Promise<void>;
   /** Returns a broker. IDs start at 1. */
   broker(id: number): Broker;
   /** Waits until an available broker leads the partition, by default 0, and returns it. */
@@ -71,6 +92,48 @@ export class Cluster {
   waitForZeroLag(group: string, options?: WaitOptions & { topics?: readonly string[] }): Promise<void>;
   /** Affects the next matching requests. */
   addFault(rule: FaultRule): Promise<Fault>;
+}
+
+/** The input of `produce`. */
+export interface NewRecord {
+  /**
+   * A Buffer is stored unchanged, and the default is null. Anything else is encoded with the latest schema of the subject
+   * TOPIC-value. If that subject does not exist, a string is stored as text, and other types as JSON.
+   */
+  value?: unknown;
+  /** Like `value`, with the subject TOPIC-key. */
+  key?: unknown;
+  headers?: Record<string, string | Uint8Array | null>;
+  /** The default is the partition that the Java client and KafkaJS choose for the key, or 0 without a key. */
+  partition?: number;
+  /** In milliseconds since 1970. The default is the current time. */
+  timestamp?: number;
+}
+
+/** A record of a topic. */
+export interface JockoRecord<Value = any, Key = any> {
+  topic: string;
+  partition: number;
+  offset: number;
+  /** In milliseconds since 1970. */
+  timestamp: number;
+  /** Decoded like `value`. */
+  key: Key;
+  /**
+   * An object or another result of JSON.parse if it has a registered schema. An integer beyond 2^53 is then a BigInt, except
+   * in Node.js 20, which rounds it. Without a schema it is a string, a Buffer that is not UTF-8, or null.
+   */
+  value: Value;
+  /** The last value of each header. It is a Buffer only if it is not UTF-8. */
+  headers: Record<string, string | Uint8Array | null>;
+  /** The key as it is stored, in a Buffer. */
+  keyBytes: Uint8Array | null;
+  /** The value as it is stored, in a Buffer. */
+  valueBytes: Uint8Array | null;
+  /** The ID of the schema with which the key was decoded. */
+  keySchemaId: number | undefined;
+  /** The ID of the schema with which the value was decoded. */
+  valueSchemaId: number | undefined;
 }
 
 /** One broker of a cluster. It keeps its address across restarts. */

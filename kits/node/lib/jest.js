@@ -1,6 +1,6 @@
 "use strict";
 const { afterAll, afterEach, expect } = require("@jest/globals"); // Jest provides this module itself.
-const { acquire } = require("./lease.js");
+const { Lease } = require("./lease.js");
 
 // The test's name for each lease whose test is running.
 const leases = new Map();
@@ -18,20 +18,20 @@ afterEach(() => {
 
 function finish(lease, passed) {
   if (!leases.delete(lease)) return;
-  if (!passed) console.error(lease.describeLog());
+  if (!passed) lease.printLog(console.error);
   finished.push(lease);
 }
 
 function withJocko(source, body) {
   if (body === undefined) return withJocko({}, source);
   return async (...args) => {
-    const name = expect.getState().currentTestName;
-    await releaseFinished();
-    const lease = await acquire(source);
-    leases.set(lease, name);
+    const lease = new Lease();
+    leases.set(lease, expect.getState().currentTestName);
     let passed = false;
     try {
-      await Promise.race([lease.died, body(lease.cluster, ...args)]);
+      await releaseFinished();
+      const cluster = await lease.acquire(source);
+      await Promise.race([lease.died, body(cluster, ...args)]);
       passed = true;
     } finally {
       finish(lease, passed);

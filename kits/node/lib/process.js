@@ -1,11 +1,9 @@
 "use strict";
 const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
-const http = require("node:http");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { createInterface } = require("node:readline");
-const { json } = require("node:stream/consumers");
 // A test may replace the global timers.
 const { setTimeout, clearTimeout, setInterval, clearInterval } = require("node:timers");
 const { JockoError, spawnBinary } = require("./binary.js");
@@ -30,7 +28,10 @@ function exitIfOrphaned() {
   }
 }
 
-/** Runs jocko dev --control and calls its API. */
+/**
+ * Runs jocko dev --control and calls its API. The calls use the process's standard input and output, because a test's
+ * HTTP mocks, such as nock and MSW, intercept even plain sockets.
+ */
 class Process {
   /** Aborted with the cause if the process dies. */
   death = new AbortController();
@@ -38,8 +39,13 @@ class Process {
   #finalLog;
   #exited;
   #stopping;
+  #lastCallId = 0;
+  /** The function that takes the response of each unanswered call, by the call's ID. */
+  #pendingCalls = new Map();
 
-  async start(flags) {
+  /** Waits until the cluster is ready. If the optional signal aborts first, it kills the process and rejects. */
+  async start(flags, signal) {
+    signal?.throwIfAborted();
     // A pipe would fill and block the broker while a test blocks the event loop.
     const path = join(tmpdir(), `jocko-${randomUUID()}.log`);
     this.#logFile = fs.openSync(path, "ax+", 0o600);
@@ -53,16 +59,24 @@ class Process {
       throw error;
     }
     this.#exited = this.#watch();
-    const ready = new Promise((resolve) => createInterface(this.child.stdout).once("line", resolve));
+    this.child.stdin.on("error", () => {}); // A write fails if the process has died, which #watch reports.
+    const lines = createInterface(this.child.stdout);
+    const ready = new Promise((resolve) => lines.once("line", resolve));
+    const kill = () => this.child.kill("SIGKILL");
+    signal?.addEventListener("abort", kill);
     const line = await waitAtMost(START_TIMEOUT_MS, Promise.race([ready, this.#exited]));
+    signal?.removeEventListener("abort", kill);
+    if (signal?.aborted) this.child.stdout.destroy(); // If JOCKO_BINARY is a script, its children may hold the pipe open.
+    signal?.throwIfAborted();
     this.death.signal.throwIfAborted();
     try {
       this.info = JSON.parse(line);
     } catch {
       this.child.kill("SIGKILL");
       const cause = line ? `printed "${line}" instead of its addresses` : `was not ready after ${START_TIMEOUT_MS} ms`;
-      throw new JockoError(`jocko ${cause}:\n${tail(this.log)}`);
+      throw new JockoError(`jocko ${cause}\n${tail(this.log)}`);
     }
+    lines.on("line", (response) => this.#receive(response));
     // A forgotten stop must not keep the test runner alive.
     for (const handle of [this.child, this.child.stdin, this.child.stdout]) handle.unref();
   }
@@ -79,7 +93,8 @@ class Process {
     this.#finalLog = this.log;
     fs.closeSync(this.#logFile);
     const expected = this.#stopping && (this.child.exitCode === 0 || this.child.killed);
-    if (!expected) this.death.abort(new JockoError(`jocko ${cause}:\n${tail(this.log)}`));
+    if (!expected) this.death.abort(new JockoError(describeExit(cause, this.log)));
+    for (const resolve of this.#pendingCalls.values()) resolve(undefined);
   }
 
   get log() {
@@ -90,34 +105,44 @@ class Process {
     return buffer.toString();
   }
 
-  async #send(method, path, body, timeout) {
-    const response = await new Promise((resolve, reject) => {
-      const headers = { authorization: `Bearer ${this.info.token}` };
-      // The global agent may use a proxy.
-      const request = http.request(this.info.control_url + path, { method, headers, timeout, agent: new http.Agent() });
-      request.on("response", resolve);
-      request.on("error", reject);
-      request.on("timeout", () => request.destroy(new Error(`no response after ${timeout} ms`)));
-      request.end(body);
-    });
-    return { status: response.statusCode, result: await json(response) };
+  /** Returns the response, or undefined if the process ends or does not respond in time. */
+  async #send(method, path, body, timeoutMs) {
+    const id = ++this.#lastCallId;
+    const response = new Promise((resolve) => this.#pendingCalls.set(id, resolve));
+    this.child.stdin.write(`${JSON.stringify({ id, method, path, body })}\n`);
+    try {
+      return await waitAtMost(timeoutMs, response); // Its timer keeps the event loop alive.
+    } finally {
+      this.#pendingCalls.delete(id);
+    }
+  }
+
+  #receive(line) {
+    let response;
+    try {
+      response = JSON.parse(line);
+    } catch {
+      return; // The process has died in the middle of this line, which #watch reports.
+    }
+    this.#pendingCalls.get(response.id)?.(response);
   }
 
   async call(method, path, body) {
+    this.#checkRunning();
+    const text = typeof body === "string" ? body : JSON.stringify(body, formatBigInt);
+    const timeoutMs = CALL_TIMEOUT_MS + (Number(body?.timeout_ms) || 0);
+    const response = await this.#send(method, path, text, timeoutMs);
+    if (response === undefined) {
+      this.#checkRunning();
+      throw new JockoError(`${method} ${path}: no response after ${timeoutMs} ms`);
+    }
+    if (response.status !== 200) throw new JockoError(response.body.error);
+    return response.body;
+  }
+
+  #checkRunning() {
     this.death.signal.throwIfAborted();
     if (this.#stopping) throw new JockoError("the cluster is stopped");
-    const text = typeof body === "string" ? body : JSON.stringify(body);
-    let response;
-    try {
-      response = await this.#send(method, path, text, CALL_TIMEOUT_MS + (Number(body?.timeout_ms) || 0));
-    } catch (cause) {
-      // The connection fails before the exit is reported, which has the true cause.
-      await waitAtMost(STOP_TIMEOUT_MS, this.#exited);
-      this.death.signal.throwIfAborted();
-      throw new JockoError(`${method} ${path}: ${cause.message}`, { cause });
-    }
-    if (response.status !== 200) throw new JockoError(response.result.error);
-    return response.result;
   }
 
   async stop() {
@@ -129,7 +154,7 @@ class Process {
 
   async #terminate() {
     this.child.ref();
-    this.#send("POST", "/stop", undefined, STOP_TIMEOUT_MS).catch(() => {}); // The kill covers a failure.
+    this.#send("POST", "/stop", undefined, STOP_TIMEOUT_MS); // The kill covers a failure.
     await waitAtMost(STOP_TIMEOUT_MS, this.#exited);
     this.child.kill("SIGKILL");
     await this.#exited;
@@ -142,6 +167,17 @@ function waitAtMost(ms, promise) {
     const timer = setTimeout(resolve, ms);
     promise.then(resolve, reject).finally(() => clearTimeout(timer));
   });
+}
+
+/** Lets JSON.stringify write a BigInt as a number. Node.js 20 cannot do that, and throws a TypeError. */
+function formatBigInt(_key, value) {
+  return typeof value === "bigint" && JSON.rawJSON ? JSON.rawJSON(String(value)) : value;
+}
+
+/** Puts the reason that jocko has printed into the first line, because a runner's summary shows only that line. */
+function describeExit(how, log) {
+  const reason = /^(?:jocko: |(?=panic: |fatal error: ))(.+)/m.exec(log);
+  return `jocko ${how}${reason ? `: ${reason[1]}` : ""}\n${tail(log)}`;
 }
 
 function tail(log) {

@@ -1,19 +1,20 @@
 import { test as base } from "vitest";
-import { acquire } from "./lease.js";
+import { Lease } from "./lease.js";
 
 export function fixture(...args) {
   const source = args.length > 0 ? args[0] : {}; // A default value would hide a cluster that is not started yet.
   return async ({ signal, onTestFailed, onTestFinished }, use) => {
     if (!onTestFailed) throw new TypeError("this fixture has the scope of a test: to share a cluster, use fixture(start())");
-    const lease = await acquire(source);
-    lease.died.catch((error) => interrupt(signal, error));
-    onTestFailed(() => console.error(lease.describeLog()));
+    const lease = new Lease();
+    onTestFailed(() => lease.printLog(console.error));
     // These hooks run in reverse order, so the test's own can still close their clients.
     onTestFinished(async () => {
       await lease.release();
-      lease.cluster.signal.throwIfAborted();
+      lease.cluster?.signal.throwIfAborted();
     });
-    await use(lease.cluster);
+    const cluster = await lease.acquire(source);
+    lease.died.catch((error) => interrupt(signal, error));
+    await use(cluster);
   };
 }
 

@@ -2,5 +2,6 @@
 
 from ._cluster import Broker, Cluster, Fault
 from ._process import JockoError
+from ._record import Record
 
-__all__ = ["Broker", "Cluster", "Fault", "JockoError"]
+__all__ = ["Broker", "Cluster", "Fault", "JockoError", "Record"]

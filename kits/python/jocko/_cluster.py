@@ -4,7 +4,9 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
+from ._aio import AsyncBroker, AsyncCluster, AsyncFault
 from ._process import RETAINED_LINES, JockoError, Process
+from ._record import Record, format_data, format_headers, parse_record
 
 Config = Mapping[str, str | int | float | bool]
 
@@ -16,6 +18,8 @@ class Cluster:
     """The brokers' addresses, separated by commas."""
     schema_registry_url: str
     """The registry's URL. It is empty if the config disables the registry."""
+    console_url: str
+    """The URL at which a browser shows the cluster's topics and groups. It is empty if the config disables the console."""
     ca_file: str | None
     """With ``tls``, the path of the CA's certificate in PEM."""
     brokers: list[Broker]
@@ -52,12 +56,14 @@ class Cluster:
         info = self._process.info
         self.bootstrap_servers = info["bootstrap_servers"]
         self.schema_registry_url = info.get("schema_registry_url", "")
+        self.console_url = info.get("console_url", "")
         self.ca_file = info.get("ca_file")
         self.brokers = [Broker(self._process, broker["id"], broker["address"]) for broker in info["brokers"]]
         self.pid = self._process.child.pid
         try:
             if topics:
                 self.apply({"topics": [{"name": topic} if isinstance(topic, str) else topic for topic in topics]})
+                self.set_baseline()
         except BaseException:
             self.stop()
             raise
@@ -69,7 +75,12 @@ class Cluster:
         self.stop()
 
     def __repr__(self) -> str:
-        return f"<jocko.Cluster {self.bootstrap_servers}>"
+        return f"<jocko.Cluster {self.bootstrap_servers}, console at {self.console_url}>"
+
+    @property
+    def aio(self) -> AsyncCluster:
+        """The same calls for asyncio, as in ``await jocko.aio.records("orders", count=1)``."""
+        return AsyncCluster(self)
 
     @property
     def log(self) -> str:
@@ -90,6 +101,54 @@ class Cluster:
     ) -> None:
         """Declares a topic and waits until the brokers serve it."""
         self.apply({"topics": [{"name": name, "partitions": partitions, "replicas": replicas, "configs": configs}]})
+
+    def delete_topic(self, name: str) -> None:
+        """Deletes a topic and waits until the brokers have noticed. Fails if the topic does not exist."""
+        self._process.wait("/delete-topic", 30, topic=name)
+
+    def produce(
+        self,
+        topic: str,
+        value: object,
+        *,
+        key: object = None,
+        headers: Mapping[str, str | bytes | None] | None = None,
+        partition: int | None = None,
+        timestamp: int | None = None,
+        timeout: float = 30,
+    ) -> Record:
+        """Stores a record with acks=all, and returns the stored record.
+
+        :param value: None is null, and bytes are stored unchanged. Anything else is encoded with the latest schema of
+            the subject TOPIC-value. If that subject does not exist, a str is stored as text, and other types as JSON.
+        :param key: like ``value``, with the subject TOPIC-key
+        :param partition: by default, the partition that the Java client chooses for the key, or 0 without a key
+        :param timestamp: in milliseconds since 1970. The default is the current time.
+        """
+        data = format_data("key", key) | format_data("value", value)
+        fields = {"topic": topic, "headers": format_headers(headers), "partition": partition, "timestamp": timestamp}
+        return parse_record(self._process.wait("/produce", timeout, **fields, **data))
+
+    def records(self, topic: str, count: int = 0, *, timeout: float = 30) -> list[Record]:
+        """Waits until the topic has at least ``count`` committed records, and returns all of its records.
+
+        The records of a partition are in the order of their offsets, and the partitions are merged by timestamp.
+        """
+        response = self._process.wait("/records", timeout, topic=topic, count=count)
+        return [parse_record(record) for record in response["records"]]
+
+    def reset(self, *, timeout: float = 30) -> None:
+        """Returns the cluster to its baseline, which is its state at the start unless ``set_baseline`` was called.
+
+        It removes all records, groups and fault rules, makes all brokers available, and restores the topics, configs,
+        schemas, users, ACLs and quotas. Clients that are still running keep working: their topics are emptied
+        instead of being recreated, so the offsets continue where they were.
+        """
+        self._process.wait("/reset", timeout)
+
+    def set_baseline(self) -> None:
+        """Makes the current topics, configs, schemas, users, ACLs and quotas the state to which ``reset`` returns."""
+        self._process.wait("/baseline", 30)
 
     def broker(self, id: int) -> Broker:
         """Returns a broker. IDs start at 1."""
@@ -155,6 +214,11 @@ class Broker:
     def __repr__(self) -> str:
         return f"<jocko.Broker {self.id} at {self.address}>"
 
+    @property
+    def aio(self) -> AsyncBroker:
+        """The same calls for asyncio, as in ``await broker.aio.restart()``."""
+        return AsyncBroker(self)
+
     def _act(self, action: str) -> None:
         self._process.call("POST", f"/brokers/{self.id}/{action}")
 
@@ -201,6 +265,11 @@ class Fault:
     def __init__(self, process: Process, id: int) -> None:
         self._process = process
         self._path = f"/faults/{id}"
+
+    @property
+    def aio(self) -> AsyncFault:
+        """The same calls for asyncio, as in ``await fault.aio.wait_for_hits()``."""
+        return AsyncFault(self)
 
     @property
     def hits(self) -> int:

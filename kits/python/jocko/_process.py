@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import _socket
+import asyncio
 import collections
 import contextlib
-import http.client
 import json
 import os
 import platform
+import re
+import selectors
 import subprocess
 import sys
 import threading
@@ -43,6 +46,46 @@ def find_binary() -> str:
 
 def describe_launch_error(error: OSError) -> str:
     return f"cannot run {find_binary()} on {sys.platform}-{platform.machine()}: {error.strerror}"
+
+
+def _describe_exit(how: str, log: str, end_of_log: str) -> str:
+    """Puts the reason that jocko has printed into the first line, because a runner's summary shows only that line."""
+    reason = re.search(r"^(?:jocko: |(?=panic: |fatal error: ))(.+)", log, re.MULTILINE)
+    return f"jocko {how}{': ' + reason[1] if reason else ''}\n{end_of_log}"
+
+
+_BLOCKED_LOOP_ADVICE = (
+    "This call has blocked the asyncio event loop, so no task could run in the meantime. "
+    "Await the same method of the attribute aio instead, as in: await jocko.aio.wait_for_zero_lag(group)"
+)
+
+
+def _is_in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
+def _exchange(url: str, request: bytes, timeout: float) -> bytes:
+    """Sends a request, and returns all that arrives until the server closes the connection.
+
+    A test's HTTP mocks, such as vcrpy and HTTPretty, replace the modules http.client and socket, but not _socket.
+    The selector lets other greenlets run under gevent.
+    """
+    host, port = url.removeprefix("http://").split(":")
+    with contextlib.closing(_socket.socket()) as connection, selectors.DefaultSelector() as selector:
+        connection.settimeout(timeout)
+        connection.connect((host, int(port)))
+        connection.sendall(request)
+        selector.register(connection.fileno(), selectors.EVENT_READ)
+        response = bytearray()
+        while selector.select(timeout):
+            if not (chunk := connection.recv(1 << 16)):
+                return bytes(response)
+            response += chunk
+    raise TimeoutError(f"no response after {timeout} s")
 
 
 class Process:
@@ -84,12 +127,12 @@ class Process:
         expected = self._killed or (self.stopped and code == 0)
         if not expected:
             cause = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
-            self.failure = f"jocko {cause}:\n{self.log()}"
+            self.failure = _describe_exit(cause, self.log(RETAINED_LINES), self.log())
             self.on_failure()
 
     def _wait_until_ready(self) -> Any:
         def abort() -> None:
-            self._lines.append(f"the cluster was not ready after {START_TIMEOUT} s\n")
+            self._lines.append(f"jocko: the cluster was not ready after {START_TIMEOUT} s\n")
             self.child.kill()
 
         assert self.child.stdout
@@ -111,14 +154,14 @@ class Process:
         return JockoError(self.failure or symptom)
 
     def _send(self, method: str, path: str, body: str | None, timeout: float) -> Any:
-        # Unlike urllib, http.client ignores proxy settings.
-        connection = http.client.HTTPConnection(self.info["control_url"].removeprefix("http://"), timeout=timeout)
-        with contextlib.closing(connection):
-            headers = {"Authorization": f"Bearer {self.info['token']}"}
-            connection.request(method, path, body.encode() if body else None, headers)
-            response = connection.getresponse()
-            result = json.load(response)
-        if response.status != 200:
+        content = (body or "").encode()
+        head = f"{method} {path} HTTP/1.0\r\nAuthorization: Bearer {self.info['token']}\r\nContent-Length: {len(content)}"
+        response = _exchange(self.info["control_url"], f"{head}\r\n\r\n".encode() + content, timeout)
+        try:
+            result = json.loads(response.partition(b"\r\n\r\n")[2])
+        except ValueError:
+            raise ConnectionError("the connection ended before the response") from None
+        if "error" in result:
             raise JockoError(result["error"])
         return result
 
@@ -127,11 +170,17 @@ class Process:
             raise self._explain("the cluster is stopped")
         try:
             return self._send(method, path, body, CALL_TIMEOUT + wait)
-        except (OSError, http.client.HTTPException) as error:
+        except OSError as error:
             raise self._explain(f"{method} {path}: {error}") from None
 
     def wait(self, path: str, timeout: float, **fields: object) -> Any:
-        return self.call("POST", path, json.dumps({**fields, "timeout_ms": round(timeout * 1000)}), timeout)
+        body = json.dumps({**fields, "timeout_ms": round(timeout * 1000)}, ensure_ascii=False, allow_nan=False)
+        try:
+            return self.call("POST", path, body, timeout)
+        except JockoError as error:
+            if "timed out" in str(error) and _is_in_event_loop():
+                raise JockoError(f"{str(error).rstrip('.')}. {_BLOCKED_LOOP_ADVICE}") from None
+            raise
 
     def log(self, lines: int = REPORTED_LINES) -> str:
         return "".join(list(self._lines)[-lines:])
@@ -142,7 +191,7 @@ class Process:
         self.stopped = True
         try:
             if not self.failure:
-                with contextlib.suppress(OSError, http.client.HTTPException):
+                with contextlib.suppress(OSError):
                     self._send("POST", "/stop", None, STOP_TIMEOUT)
                 self._watcher.join(STOP_TIMEOUT)
         finally:

@@ -5,7 +5,7 @@ import { Kafka, type KafkaConfig } from "kafkajs";
 import { expect, vi } from "vitest";
 
 function client(jocko: Cluster, config?: Partial<KafkaConfig>) {
-  return new Kafka({ brokers: jocko.brokers.map((broker) => broker.address), clientId: "shop", ...config });
+  return new Kafka({ brokers: jocko.brokers, clientId: "shop", ...config });
 }
 
 async function produce(jocko: Cluster, config?: Partial<KafkaConfig>) {
@@ -34,6 +34,57 @@ test("brokers", async () => {
   await broker.loseDisk();
   await broker.start();
   await produce(jocko);
+});
+
+test("records", async ({ jocko }) => {
+  await jocko.createTopic("orders", { partitions: 2 });
+  const binary = Buffer.from([0xff]);
+  const headers = { trace: "thé", raw: binary, none: null };
+  const stored = await jocko.produce("orders", { key: binary, value: { id: 1 }, headers, partition: 1, timestamp: 5 });
+  expect(stored).toMatchObject({ partition: 1, offset: 0, timestamp: 5, key: binary, value: '{"id":1}', headers });
+  expect(await jocko.records("orders")).toEqual([stored]);
+
+  const waiting = jocko.records("orders", { count: 3 });
+  await jocko.produce("orders", "");
+  await jocko.produce("orders", {});
+  expect((await waiting).map((record) => record.value)).toEqual(['{"id":1}', "", null]);
+  await expect(jocko.records("orders", { count: 4, timeoutMs: 100 })).rejects.toThrow("3 of 4 records");
+  // @ts-expect-error
+  await expect(jocko.produce("orders", { id: 1 })).rejects.toThrow("no field id");
+
+  await jocko.deleteTopic("orders");
+  await expect(jocko.records("orders")).rejects.toThrow("does not exist");
+});
+
+test("records with a schema", async ({ jocko }) => {
+  const schema = { type: "record", name: "Order", fields: [{ name: "id", type: "long" }] };
+  await jocko.apply({ schemas: [{ subject: "orders-value", type: "avro", schema }] });
+  await jocko.produce("orders", { value: { id: 1 } });
+  const [order] = await jocko.records<{ id: number }>("orders");
+  expect(order).toMatchObject({ value: { id: 1 }, valueSchemaId: 1, valueBytes: Buffer.from([0, 0, 0, 0, 1, 2]) });
+
+  const id = 2n ** 53n + 1n;
+  const hasBigIntSupport = "rawJSON" in JSON;
+  const large = await jocko.produce("orders", { value: hasBigIntSupport ? { id } : `{"id": ${id}}` });
+  expect(large.value.id).toBe(hasBigIntSupport ? id : Number(id));
+});
+
+test("reset", async () => {
+  await using jocko = await start({ topics: ["orders"] });
+  await jocko.produce("orders", "tea");
+  await jocko.createTopic("refunds");
+  await jocko.reset();
+  expect(await jocko.records("orders")).toEqual([]);
+  await expect(jocko.records("refunds")).rejects.toThrow("does not exist");
+  await jocko.createTopic("refunds");
+  await jocko.setBaseline();
+  await jocko.reset();
+  expect(await jocko.records("refunds")).toEqual([]);
+});
+
+test("console", async ({ jocko }) => {
+  const response = await fetch(jocko.consoleUrl);
+  expect(await response.text()).toContain("<title>");
 });
 
 test("group", async ({ jocko, onTestFinished }) => {
@@ -96,7 +147,7 @@ test("death just before stop", async () => {
 });
 
 test("invalid input", async ({ jocko }) => {
-  await expect(start({ config: { "num.partitons": 2 } })).rejects.toThrow("num.partitons");
+  await expect(start({ config: { "num.partitons": 2 } })).rejects.toThrow(/^jocko exited.*num.partitons/);
   // @ts-expect-error
   await expect(start({ brokers: 3 })).rejects.toThrow("unknown option brokers");
   // @ts-expect-error

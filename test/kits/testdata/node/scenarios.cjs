@@ -4,7 +4,8 @@ const { writeFileSync } = require("node:fs");
 const { start } = require("@jocko/test");
 
 const block = () => new Promise((resolve) => setTimeout(resolve, 600_000).unref());
-const shared = start({ topics: ["in-the" + "-log"] });
+// With JOCKO_BINARY, the harness tests a cluster that never becomes ready.
+const shared = process.env.JOCKO_BINARY ? {} : start({ topics: ["in-the" + "-log"] });
 
 /**
  * @type {{
@@ -19,6 +20,7 @@ exports.scenarios = [
   { name: "unset", source: /** @type {never} */ (undefined), body: async () => {} },
   { name: "assertion", source: { topics: ["in-the" + "-log"] }, body: async () => assert.fail() },
   { name: "timeout", source: shared, timeout: 3000, body: block },
+  { name: "starts slowly", source: {}, timeout: 500, body: block },
   {
     name: "death",
     source: {},

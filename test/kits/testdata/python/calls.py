@@ -1,3 +1,4 @@
+import asyncio
 import json
 import socket
 import sys
@@ -8,7 +9,7 @@ from urllib.request import urlopen
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
-from jocko import Cluster, JockoError
+from jocko import Cluster, JockoError, Record
 
 pytestmark = pytest.mark.jocko(topics=["orders"])
 
@@ -37,6 +38,75 @@ def test_brokers(jocko: Cluster) -> None:
     broker.lose_disk()
     broker.start()
     assert produce(jocko) is None
+
+
+@pytest.mark.jocko(topics=[{"name": "orders", "partitions": 2}])
+def test_records(jocko: Cluster) -> None:
+    headers: dict[str, str | bytes | None] = {"trace": "thé", "raw": b"\xff", "none": None}
+    stored = jocko.produce("orders", {"item": "thé"}, key=b"\xff", headers=headers, partition=1, timestamp=5)
+    assert (stored.partition, stored.offset, stored.timestamp, stored.headers) == (1, 0, 5, headers)
+    assert (stored.key, stored.value) == (b"\xff", '{"item":"thé"}')
+    assert jocko.records("orders") == [stored]
+
+    jocko.produce("orders", b"")
+    jocko.produce("orders", None)
+    assert [record.value for record in jocko.records("orders", 3)][1:] == ["", None]
+    with pytest.raises(JockoError, match="3 of 4 records$"):
+        jocko.records("orders", count=4, timeout=0.1)
+
+    jocko.delete_topic("orders")
+    with pytest.raises(JockoError, match="does not exist"):
+        jocko.records("orders")
+
+
+def test_records_with_a_schema(jocko: Cluster) -> None:
+    schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}
+    jocko.apply({"schemas": [{"subject": "orders-value", "type": "avro", "schema": schema}]})
+    jocko.produce("orders", {"id": 1})
+    [order] = jocko.records("orders")
+    assert (order.value, order.value_schema_id, order.value_bytes) == ({"id": 1}, 1, bytes([0, 0, 0, 0, 1, 2]))
+
+
+def test_reset(jocko: Cluster) -> None:
+    jocko.produce("orders", "tea")
+    jocko.create_topic("refunds")
+    jocko.reset()
+    assert jocko.records("orders") == []
+    with pytest.raises(JockoError, match="does not exist"):
+        jocko.records("refunds")
+    jocko.create_topic("refunds")
+    jocko.set_baseline()
+    jocko.reset()
+    assert jocko.records("refunds") == []
+
+
+def test_console(jocko: Cluster) -> None:
+    with urlopen(jocko.console_url) as response:
+        assert b"<title>" in response.read()
+
+
+def test_asyncio(jocko: Cluster) -> None:
+    async def check() -> list[Record]:
+        with pytest.raises(JockoError, match="blocked the asyncio event loop"):
+            jocko.records("orders", count=1, timeout=0.1)
+        with pytest.raises(JockoError, match="0 of 1 record$"):
+            await jocko.aio.records("orders", count=1, timeout=0.1)
+        with pytest.raises(asyncio.TimeoutError):  # The canceled call must not keep the loop from closing.
+            await asyncio.wait_for(jocko.aio.wait_for_group("nobody", timeout=3600), 0.1)
+        await jocko.broker(1).aio.restart()
+        fault = await jocko.aio.add_fault("Produce", delay_ms=1)
+        waiting = asyncio.create_task(jocko.aio.records("orders", count=1))
+        await asyncio.to_thread(produce, jocko)
+        await fault.aio.wait_for_hits()
+        return await waiting
+
+    assert [record.value for record in asyncio.run(check())] == ["tea"]
+
+
+def test_every_call_can_be_awaited(jocko: Cluster) -> None:
+    for owner in [jocko, jocko.broker(1), jocko.add_fault("Produce", delay_ms=1)]:
+        methods = {name for name, value in vars(type(owner)).items() if callable(value) and name[0] != "_"}
+        assert methods - {"broker"} == set(vars(getattr(owner, "aio")))
 
 
 def test_group(jocko: Cluster) -> None:
@@ -102,7 +172,7 @@ def test_cluster_outlives_its_thread() -> None:
 
 
 def test_invalid_input(jocko: Cluster) -> None:
-    with pytest.raises(JockoError, match="num.partitons"):
+    with pytest.raises(JockoError, match="^jocko exited.*num.partitons"):
         Cluster(config={"num.partitons": 2})
     with pytest.raises(JockoError, match="partitons"):
         Cluster(topics=[{"name": "orders", "partitons": 2}])

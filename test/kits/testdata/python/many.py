@@ -1,5 +1,5 @@
 import pytest
-from shop import list_orders, place_order
+from shop import place_order
 
 
 @pytest.fixture(scope="session")
@@ -10,4 +10,4 @@ def jocko_options():
 @pytest.mark.parametrize("item", [str(i) for i in range(200)])
 def test_own_broker(jocko, item):
     place_order(jocko.bootstrap_servers, item)
-    assert list_orders(jocko.bootstrap_servers) == [item]
+    assert [record.value for record in jocko.records("orders")] == [item]

@@ -1,6 +1,6 @@
 package jocko.test;
 
-/** One broker of a {@link Cluster}. Its actions throw {@link JockoException} if they fail. */
+/** One broker of a {@link JockoCluster}. Its actions throw {@link JockoException} if they fail. */
 public final class Broker {
     private final Control control;
     private final int id;

@@ -27,6 +27,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /**
  * A process of {@code jocko dev --control} and its API. The process ends with the JVM, which closes its standard input. A
@@ -36,6 +38,7 @@ final class Control {
     private static final int LOG_CHARS = 64 << 10;
     private static final long CALL_MS = 90_000;
     private static final long EXIT_MS = 2_000;
+    private static final Pattern EXIT_REASON = Pattern.compile("^(?:jocko: |(?=panic: |fatal error: ))(.+)", Pattern.MULTILINE);
 
     /** The line that the process printed when it was ready. */
     final JsonObject ready;
@@ -123,7 +126,10 @@ final class Control {
         if (hasDied()) {
             awaitExit();
             deathReported = true;
-            throw new JockoException("jocko exited with code " + process.exitValue() + ":\n" + log);
+            // A runner's summary shows only the first line, so that line has the reason.
+            Matcher reason = EXIT_REASON.matcher(log());
+            String exit = "jocko exited with code " + process.exitValue();
+            throw new JockoException(exit + (reason.find() ? ": " + reason.group(1) : "") + "\n" + log);
         }
     }
 
@@ -177,7 +183,7 @@ final class Control {
             check();
             throw new JockoException(action, e.getCause());
         } catch (TimeoutException e) {
-            throw new JockoException(action + ": no response after " + timeoutMs + " ms:\n" + log);
+            throw new JockoException(action + ": no response after " + timeoutMs + " ms\n" + log);
         }
     }
 

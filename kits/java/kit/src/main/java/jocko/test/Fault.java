@@ -20,12 +20,12 @@ public final class Fault implements AutoCloseable {
 
     /** Waits up to 30 seconds for the rule's count of hits, or for one if that is unlimited. */
     public void waitForHits() {
-        control.waitFor(path + "/wait", Map.of(), Cluster.TIMEOUT);
+        control.waitFor(path + "/wait", Map.of(), JockoCluster.TIMEOUT);
     }
 
     /** Waits up to 30 seconds for at least this many hits. */
     public void waitForHits(int hits) {
-        waitForHits(hits, Cluster.TIMEOUT);
+        waitForHits(hits, JockoCluster.TIMEOUT);
     }
 
     /** Waits for at least this many hits, and throws {@link JockoException} after the timeout. */

@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 
-/** An immutable rule for {@link Cluster#addFault}. It needs one of {@link #error}, {@link #delay} and {@link #dropResponse}. */
+/** An immutable rule for {@link JockoCluster#addFault}. It needs one of {@link #error}, {@link #delay} and {@link #dropResponse}. */
 public final class FaultRule {
     final Map<String, Object> fields;
 

@@ -24,11 +24,12 @@ final class JockoExtension implements ParameterResolver, BeforeEachCallback, Aft
     @Override
     public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
         // JUnit rejects a parameter that two extensions support.
-        return parameter.getParameter().getType() == Cluster.class && !(usesSpring(context) && SpringSupport.autowires(parameter, context));
+        boolean isCluster = parameter.getParameter().getType() == JockoCluster.class;
+        return isCluster && !(usesSpring(context) && SpringSupport.autowires(parameter, context));
     }
 
     @Override
-    public Cluster resolveParameter(ParameterContext parameter, ExtensionContext context) {
+    public JockoCluster resolveParameter(ParameterContext parameter, ExtensionContext context) {
         return findCluster(context);
     }
 
@@ -114,11 +115,11 @@ final class JockoExtension implements ParameterResolver, BeforeEachCallback, Aft
         }
     }
 
-    private static Cluster findCluster(ExtensionContext context) {
+    private static JockoCluster findCluster(ExtensionContext context) {
         ExtensionContext annotated = ancestors(context)
                 .filter(c -> findAnnotation(c.getElement(), WithJocko.class).isPresent()).findFirst().orElseThrow();
         WithJocko options = findAnnotation(annotated.getElement(), WithJocko.class).orElseThrow();
-        Cluster cluster;
+        JockoCluster cluster;
         if (!usesSpring(context)) {
             cluster = findOwner(options.scope(), context, annotated).getStore(NAMESPACE)
                     .getOrComputeIfAbsent(options, key -> new Resource(start(key, text -> text)), Resource.class).cluster;
@@ -156,20 +157,20 @@ final class JockoExtension implements ParameterResolver, BeforeEachCallback, Aft
         return Stream.iterate(context, c -> c != null, c -> c.getParent().orElse(null));
     }
 
-    /** Starts a cluster, after {@code resolve} has replaced the placeholders in its topics. */
-    static Cluster start(WithJocko options, UnaryOperator<String> resolve) {
+    /** Starts a cluster, after {@code resolve} has replaced the placeholders in its topics, configs and users. */
+    static JockoCluster start(WithJocko options, UnaryOperator<String> resolve) {
         String[] topics = Stream.of(options.topics()).map(resolve).toArray(String[]::new);
-        Cluster.Builder builder = Cluster.builder().nodes(options.nodes()).port(options.port()).topics(topics);
-        List.of(options.config()).forEach(config -> builder.flag("--override=" + config));
-        List.of(options.users()).forEach(user -> builder.flag("--user=" + user));
+        JockoCluster.Builder builder = JockoCluster.builder().nodes(options.nodes()).port(options.port()).topics(topics);
+        List.of(options.config()).forEach(config -> builder.flag("--override=" + resolve.apply(config)));
+        List.of(options.users()).forEach(user -> builder.flag("--user=" + resolve.apply(user)));
         return builder.flag("--tls=" + options.tls()).start();
     }
 
     // JUnit closes a CloseableResource before version 5.13, and an AutoCloseable since.
     private static final class Resource implements ExtensionContext.Store.CloseableResource, AutoCloseable {
-        final Cluster cluster;
+        final JockoCluster cluster;
 
-        Resource(Cluster cluster) {
+        Resource(JockoCluster cluster) {
             this.cluster = cluster;
         }
 

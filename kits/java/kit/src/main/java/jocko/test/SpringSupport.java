@@ -7,6 +7,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.test.context.ContextConfigurationAttributes;
 import org.springframework.test.context.ContextCustomizer;
@@ -28,8 +29,8 @@ final class SpringSupport implements ContextCustomizerFactory {
         return options == null ? null : new Customizer(options);
     }
 
-    static Cluster findCluster(ExtensionContext context) {
-        return SpringExtension.getApplicationContext(context).getBean(BEAN, Cluster.class);
+    static JockoCluster findCluster(ExtensionContext context) {
+        return SpringExtension.getApplicationContext(context).getBean(BEAN, JockoCluster.class);
     }
 
     static boolean autowires(ParameterContext parameter, ExtensionContext context) {
@@ -46,7 +47,7 @@ final class SpringSupport implements ContextCustomizerFactory {
 
         @Override
         public void customizeContext(ConfigurableApplicationContext context, MergedContextConfiguration config) {
-            Cluster cluster = findOrStart(context, config);
+            JockoCluster cluster = findOrStart(context, config);
             var properties = new HashMap<String, Object>();
             // A client's own key takes precedence, and could point the test at a real cluster.
             for (String client : List.of("", "producer.", "consumer.", "streams.")) {
@@ -56,13 +57,19 @@ final class SpringSupport implements ContextCustomizerFactory {
             properties.put("jocko.schema-registry-url", cluster.schemaRegistryUrl());
             properties.put("jocko.ca-file", Objects.toString(cluster.caFile(), null));
             context.getEnvironment().getPropertySources().addFirst(new MapPropertySource(BEAN, properties));
+            // A reset must keep what the application has set up during its start, such as the topics of its NewTopic beans.
+            context.addApplicationListener(event -> {
+                if (event instanceof ContextRefreshedEvent && event.getSource() == context) {
+                    cluster.setBaseline();
+                }
+            });
         }
 
-        private Cluster findOrStart(ConfigurableApplicationContext context, MergedContextConfiguration config) {
+        private JockoCluster findOrStart(ConfigurableApplicationContext context, MergedContextConfiguration config) {
             if (config.getParent() != null && config.getParent().getContextCustomizers().contains(this)) {
-                return config.getParentApplicationContext().getBean(BEAN, Cluster.class);
+                return config.getParentApplicationContext().getBean(BEAN, JockoCluster.class);
             }
-            Cluster cluster = JockoExtension.start(options, context.getEnvironment()::resolveRequiredPlaceholders);
+            JockoCluster cluster = JockoExtension.start(options, context.getEnvironment()::resolveRequiredPlaceholders);
             var beans = (DefaultSingletonBeanRegistry) context.getBeanFactory();
             beans.registerSingleton(BEAN, cluster);
             // Beans are destroyed in reverse order, so the cluster outlives its clients.

@@ -9,11 +9,13 @@ import java.lang.annotation.Target;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Runs a {@link Cluster} for JUnit tests, and passes it to parameters of that type. A failed test gets the brokers' log, and a
+ * Runs a {@link JockoCluster} for JUnit tests, and passes it to parameters of that type. A failed test gets the brokers' log, and a
  * test whose cluster dies is interrupted and fails with the cause. The annotation nearest to a test applies.
  *
  * <p>On a Spring test class, the cluster is a bean that lives as long as the application context. It sets
- * {@code spring.kafka.bootstrap-servers}, {@code jocko.schema-registry-url} and, with TLS, {@code jocko.ca-file}.
+ * {@code spring.kafka.bootstrap-servers}, {@code jocko.schema-registry-url} and, with TLS, {@code jocko.ca-file}. Spring resolves
+ * the placeholders in {@link #config}, {@link #users} and {@link #topics}. {@link JockoCluster#reset} returns to the state in which
+ * the application has finished starting.
  */
 @Documented
 @Inherited
@@ -36,7 +38,7 @@ public @interface WithJocko {
     /** Whether clients need TLS. */
     boolean tls() default false;
 
-    /** Topics to create, in which Spring resolves placeholders. The config {@code num.partitions} sets their partitions. */
+    /** Topics to create. The config {@code num.partitions} sets their partitions. */
     String[] topics() default {};
 
     /** Which tests share the cluster. */

@@ -3,11 +3,14 @@ package shop;
 import static org.assertj.core.api.Assertions.*;
 
 import java.net.*;
-import java.time.Duration;
+import java.time.*;
 import java.util.*;
 import java.util.concurrent.FutureTask;
 import jocko.test.*;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.serialization.*;
+import org.apache.kafka.common.*; // No name of the kit may collide with these.
 import org.junit.jupiter.api.*;
 
 class Calls {
@@ -17,7 +20,7 @@ class Calls {
 
     @Test
     @WithJocko(nodes = 3)
-    void brokers(Cluster jocko) throws Exception {
+    void brokers(JockoCluster jocko) throws Exception {
         jocko.createTopic("orders", 1, 3, Map.of("min.insync.replicas", 2));
         var shop = new Shop(jocko.bootstrapServers());
         shop.placeOrder("tea");
@@ -36,12 +39,72 @@ class Calls {
         first.stop();
         first.loseDisk();
         first.start();
-        assertThat(shop.countOrders()).isEqualTo(1);
+        assertThat(jocko.records("orders")).hasSize(1);
     }
 
     @Test
     @WithJocko
-    void faults(Cluster jocko) throws Exception {
+    void records(JockoCluster jocko) {
+        jocko.createTopic("orders", 2);
+        byte[] binary = {-1};
+        JockoRecord stored = jocko.produce(NewRecord.to("orders").key(binary).value(Map.of("id", 1L << 60))
+                .header("trace", "th\u00e9").header("raw", binary).partition(1).timestamp(Instant.ofEpochMilli(5)));
+        assertThat(jocko.records("orders")).containsExactly(stored);
+        assertThat(List.of(stored.topic(), stored.partition(), stored.offset(), stored.timestamp(), stored.valueAsMap()))
+                .isEqualTo(List.of("orders", 1, 0L, Instant.ofEpochMilli(5), Map.of("id", 1L << 60)));
+        assertThat(stored.keyBytes()).isEqualTo(binary).isEqualTo(stored.headerBytes("raw"));
+        assertThat(stored.headers()).containsEntry("trace", "th\u00e9");
+
+        assertThat(jocko.produce("orders", "alice", null).key()).isEqualTo("alice");
+        jocko.produce("orders", "");
+        assertThat(jocko.records("orders", 3)).extracting(JockoRecord::value).contains(null, "");
+        assertFails(() -> jocko.records("orders", 4, Duration.ofMillis(100)), "3 of 4 records");
+        assertThatThrownBy(() -> jocko.produce("orders", new Shop(""))).hasMessageContaining("serialize it to a byte[]");
+
+        jocko.deleteTopic("orders");
+        assertFails(() -> jocko.records("orders"), "does not exist");
+    }
+
+    @Test
+    @WithJocko(topics = "orders")
+    void reset(JockoCluster jocko) {
+        jocko.produce("orders", "tea");
+        jocko.createTopic("refunds");
+        jocko.reset();
+        assertThat(jocko.records("orders")).isEmpty();
+        assertFails(() -> jocko.records("refunds"), "does not exist");
+        jocko.createTopic("refunds");
+        jocko.setBaseline();
+        jocko.reset();
+        assertThat(jocko.records("refunds")).isEmpty();
+    }
+
+    // A transactional producer cannot continue its sequence numbers in a topic that was recreated.
+    @Test
+    @WithJocko(topics = "orders")
+    void resetUnderARunningProducer(JockoCluster jocko) {
+        Map<String, Object> config = Map.of("bootstrap.servers", jocko.bootstrapServers(), "transactional.id", "shop");
+        try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+            producer.initTransactions();
+            for (String item : List.of("tea", "cake", "jam")) {
+                producer.beginTransaction();
+                producer.send(new ProducerRecord<>("orders", item));
+                producer.commitTransaction();
+                assertThat(jocko.records("orders")).extracting(JockoRecord::value).containsExactly(item);
+                jocko.reset();
+            }
+        }
+    }
+
+    @Test
+    @WithJocko
+    void console(JockoCluster jocko) throws Exception {
+        assertThat(new String(URI.create(jocko.consoleUrl()).toURL().openStream().readAllBytes())).contains("<title>");
+    }
+
+    @Test
+    @WithJocko
+    void faults(JockoCluster jocko) throws Exception {
         jocko.createTopic("orders", 1);
         Fault other = jocko.addFault(FaultRule.produce().clientId("other").dropResponse());
         Fault failed = jocko.addFault(FaultRule.produce().topic("orders").partition(0).count(2).error("NOT_ENOUGH_REPLICAS"));
@@ -58,14 +121,18 @@ class Calls {
 
     @Test
     @WithJocko
-    void registry(Cluster jocko) throws Exception {
+    void registry(JockoCluster jocko) throws Exception {
         jocko.apply("schemas: [{subject: orders-value, type: avro, schema: '\"string\"'}]");
         assertThat(URI.create(jocko.schemaRegistryUrl() + "/subjects").toURL().openStream()).hasContent("[\"orders-value\"]");
+        JockoRecord order = jocko.produce("orders", "a");
+        assertThat(order.value()).isEqualTo("\"a\"");
+        assertThat(order.valueBytes()).containsExactly(0, 0, 0, 0, 1, 2, 'a');
+        assertThat(List.of(order.keySchemaId(), order.valueSchemaId())).containsExactly(OptionalInt.empty(), OptionalInt.of(1));
     }
 
     @Test
     @WithJocko(tls = true, users = "alice:a, b:c", topics = "orders", config = "num.partitions=4")
-    void security(Cluster jocko) throws Exception {
+    void security(JockoCluster jocko) throws Exception {
         try (var admin = Admin.create(Map.of("bootstrap.servers", jocko.bootstrapServers(), "security.protocol", "SASL_SSL",
                 "ssl.truststore.type", "PEM", "ssl.truststore.location", jocko.caFile().toString(), "sasl.mechanism", "SCRAM-SHA-256",
                 "sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required username=alice password='a, b:c';"))) {
@@ -75,24 +142,24 @@ class Calls {
 
     @Test
     void fixedPortAndClose() {
-        Cluster first = Cluster.builder().tls().user("alice", "secret").start();
+        JockoCluster first = JockoCluster.builder().tls().user("alice", "secret").start();
         int port = Integer.parseInt(first.bootstrapServers().split(":")[1]);
-        assertFails(() -> Cluster.builder().port(port).start(), "" + port);
+        assertFails(() -> JockoCluster.builder().port(port).start(), "" + port);
         first.close();
         first.close();
         assertThat(first.caFile()).doesNotExist();
         assertFails(() -> first.createTopic("orders"), "closed");
-        try (Cluster second = Cluster.builder().port(port).start()) {
+        try (JockoCluster second = JockoCluster.builder().port(port).start()) {
             assertThat(second.bootstrapServers()).isEqualTo(first.bootstrapServers());
         }
     }
 
     @Test
     @WithJocko
-    void badInput(Cluster jocko) {
+    void badInput(JockoCluster jocko) {
         var children = ProcessHandle.current().children().toList();
-        assertFails(() -> Cluster.builder().config("no.such.key", 1).start(), "no.such.key");
-        assertFails(() -> Cluster.builder().topics("a/b").start(), "a/b");
+        assertThatThrownBy(() -> JockoCluster.builder().config("no.such.key", 1).start()).message().containsPattern("^jocko exited.*no.such.key");
+        assertFails(() -> JockoCluster.builder().topics("a/b").start(), "a/b");
         assertThat(ProcessHandle.current().children()).isSubsetOf(children);
         assertFails(() -> jocko.addFault(FaultRule.produce().error("<$1\u00e9\"\n>")), "<$1\u00e9\\\"\\n>");
         assertFails(() -> jocko.broker(2), "no broker 2");
@@ -104,7 +171,7 @@ class Calls {
     void unsupportedPlatform() {
         String arch = System.setProperty("os.arch", "s390x");
         try {
-            assertFails(Cluster::start, "s390x");
+            assertFails(JockoCluster::start, "s390x");
         } finally {
             System.setProperty("os.arch", arch);
         }
@@ -112,7 +179,7 @@ class Calls {
 
     @Test
     @WithJocko
-    void ignoresProxies(Cluster jocko) {
+    void ignoresProxies(JockoCluster jocko) {
         ProxySelector selector = ProxySelector.getDefault();
         ProxySelector.setDefault(ProxySelector.of(new InetSocketAddress("127.0.0.1", 1)));
         try {
@@ -125,9 +192,9 @@ class Calls {
     // Linux regards the thread as the parent.
     @Test
     void outlivesItsThread() throws Exception {
-        var start = new FutureTask<>(Cluster::start);
+        var start = new FutureTask<>(JockoCluster::start);
         new Thread(start).start();
-        try (Cluster jocko = start.get()) {
+        try (JockoCluster jocko = start.get()) {
             Thread.sleep(500);
             jocko.createTopic("orders");
         }

@@ -17,14 +17,14 @@ class Runner {
     }
 
     @Test
-    void assertion(Cluster jocko) {
+    void assertion(JockoCluster jocko) {
         jocko.createTopic("in-the" + "-log");
         fail();
     }
 
     @Test
     @Timeout(2)
-    void timeout(Cluster jocko) {
+    void timeout(JockoCluster jocko) {
         jocko.createTopic("before-the" + "-timeout");
         jocko.waitForGroup("nobody", 1, Duration.ofHours(1));
     }
@@ -32,7 +32,7 @@ class Runner {
     // The producer would block for two minutes in get, or in close.
     @Test
     @Timeout(30)
-    void death(Cluster jocko) throws Exception {
+    void death(JockoCluster jocko) throws Exception {
         Fault fault = jocko.addFault(FaultRule.produce().delay(Duration.ofMinutes(1)));
         CompletableFuture.runAsync(fault::waitForHits).thenRun(findProcess()::destroyForcibly);
         new Shop(jocko.bootstrapServers()).placeOrder("tea");
@@ -40,21 +40,21 @@ class Runner {
 
     @Test
     @WithJocko(tls = true)
-    void hang(Cluster jocko) throws Exception {
+    void hang(JockoCluster jocko) throws Exception {
         Files.writeString(Path.of("hanging"), findProcess().pid() + " " + jocko.caFile());
         Thread.sleep(120_000);
     }
 
     @RepeatedTest(200)
-    void many(Cluster jocko) throws Exception {
+    void many(JockoCluster jocko) throws Exception {
         var shop = new Shop(jocko.bootstrapServers());
         shop.placeOrder("tea");
-        assertEquals(1, shop.countOrders());
+        assertEquals(1, jocko.records("orders").size());
     }
 
     // This forgets to stop the cluster.
     public static void main(String[] args) {
-        Cluster.start();
+        JockoCluster.start();
     }
 }
 

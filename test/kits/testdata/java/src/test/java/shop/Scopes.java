@@ -5,17 +5,19 @@ import static org.assertj.core.api.Assertions.*;
 import java.util.*;
 import java.util.concurrent.ConcurrentHashMap;
 import jocko.test.*;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.junit.jupiter.api.*;
 import org.springframework.beans.factory.annotation.*;
-import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.boot.test.context.*;
+import org.springframework.context.annotation.Bean;
 import org.springframework.kafka.core.KafkaTemplate;
 import org.springframework.test.annotation.DirtiesContext;
 
 // These classes run in parallel. Tests must get the same cluster exactly if they name the same owner.
 abstract class Scopes {
-    static final Map<String, Cluster> clusters = new ConcurrentHashMap<>();
+    static final Map<String, JockoCluster> clusters = new ConcurrentHashMap<>();
 
-    static void assertOwner(String owner, Cluster jocko) {
+    static void assertOwner(String owner, JockoCluster jocko) {
         assertThat(clusters.computeIfAbsent(owner, key -> jocko)).isSameAs(jocko);
         assertThat(List.copyOf(clusters.values())).doesNotHaveDuplicates();
     }
@@ -24,20 +26,20 @@ abstract class Scopes {
 @WithJocko(scope = WithJocko.Scope.CLASS)
 class ScopeClass extends Scopes {
     @BeforeAll
-    static void before(Cluster jocko) {
+    static void before(JockoCluster jocko) {
         assertOwner("class", jocko);
     }
 
     @Nested
     class Inner {
         @Test
-        void shares(Cluster jocko) {
+        void shares(JockoCluster jocko) {
             assertOwner("class", jocko);
         }
 
         @RepeatedTest(2)
         @WithJocko
-        void overrides(Cluster jocko, TestInfo test) {
+        void overrides(JockoCluster jocko, TestInfo test) {
             assertOwner(test.getDisplayName(), jocko);
         }
     }
@@ -46,7 +48,7 @@ class ScopeClass extends Scopes {
 @WithJocko(scope = WithJocko.Scope.JVM)
 class ScopeJvm extends Scopes {
     @Test
-    void shares(Cluster jocko) {
+    void shares(JockoCluster jocko) {
         assertOwner("JVM", jocko);
     }
 }
@@ -60,7 +62,7 @@ class ScopeSpring extends Scopes {
     @Value("${jocko.schema-registry-url}") String registry;
 
     @Test
-    void consumes(Cluster jocko, @Autowired Cluster bean) throws Exception {
+    void consumes(JockoCluster jocko, @Autowired JockoCluster bean) throws Exception {
         assertOwner("Spring " + getClass().getAnnotation(WithJocko.class), jocko);
         assertThat(bean).isSameAs(jocko);
         assertThat(registry).isEqualTo(jocko.schemaRegistryUrl());
@@ -75,7 +77,7 @@ class ScopeSpringCached extends ScopeSpring {
     @Nested
     class Inner {
         @Test
-        void shares(Cluster jocko) throws Exception {
+        void shares(JockoCluster jocko) throws Exception {
             consumes(jocko, jocko);
         }
     }
@@ -84,14 +86,39 @@ class ScopeSpringCached extends ScopeSpring {
 @WithJocko(topics = {"orders", "${shop.topic:refunds}"})
 class ScopeSpringOther extends ScopeSpring {}
 
+@SpringBootTest(properties = "shop.partitions=2")
+@WithJocko(topics = "orders", config = "num.partitions=${shop.partitions}")
+class ScopeSpringReset {
+    @TestConfiguration
+    static class Topics {
+        @Bean
+        NewTopic refunds() {
+            return new NewTopic("refunds", 3, (short) 1);
+        }
+    }
+
+    @RepeatedTest(4)
+    void keepsTheApplicationRunning(JockoCluster jocko, RepetitionInfo repetition) {
+        jocko.reset();
+        jocko.leader("refunds", 2);
+        String item = "item " + repetition.getCurrentRepetition();
+        jocko.produce(NewRecord.to("orders").value(item).partition(1));
+        jocko.waitForZeroLag("billing", "orders");
+        assertThat(jocko.records("invoices", 1)).extracting(JockoRecord::value).containsExactly("invoice for " + item);
+        if (repetition.getCurrentRepetition() == 2) {
+            jocko.broker(1).kill();
+        }
+    }
+}
+
 @SpringBootTest
 @WithJocko(topics = "orders")
 @DirtiesContext(classMode = DirtiesContext.ClassMode.AFTER_EACH_TEST_METHOD)
 class ScopeSpringDirty {
-    static Cluster previous;
+    static JockoCluster previous;
 
     @RepeatedTest(2)
-    void replaces(Cluster jocko) {
+    void replaces(JockoCluster jocko) {
         jocko.waitForGroup("billing");
         if (previous != null) {
             Calls.assertFails(() -> previous.createTopic("orders"), "closed");

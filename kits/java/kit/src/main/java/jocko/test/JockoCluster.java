@@ -1,5 +1,6 @@
 package jocko.test;
 
+import com.grack.nanojson.JsonObject;
 import com.grack.nanojson.JsonWriter;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -13,13 +14,13 @@ import java.util.Map;
  *
  * <p>A cluster is thread-safe. A call that fails throws {@link JockoException}, and waits time out after 30 seconds by default.
  */
-public final class Cluster implements AutoCloseable {
+public final class JockoCluster implements AutoCloseable {
     static final Duration TIMEOUT = Duration.ofSeconds(30);
 
     final Control control;
     private final List<Broker> brokers = new ArrayList<>();
 
-    private Cluster(Control control) {
+    private JockoCluster(Control control) {
         this.control = control;
         var listed = control.ready.getArray("brokers");
         for (int i = 0; i < listed.size(); i++) {
@@ -28,7 +29,7 @@ public final class Cluster implements AutoCloseable {
     }
 
     /** Starts one broker on free ports. */
-    public static Cluster start() {
+    public static JockoCluster start() {
         return builder().start();
     }
 
@@ -45,6 +46,11 @@ public final class Cluster implements AutoCloseable {
     /** Returns the URL of the schema registry, or null if it is disabled. */
     public String schemaRegistryUrl() {
         return control.ready.getString("schema_registry_url");
+    }
+
+    /** Returns the URL at which a browser shows the cluster's topics and groups, or null if the console is disabled. */
+    public String consoleUrl() {
+        return control.ready.getString("console_url");
     }
 
     /** Returns the CA's certificate in PEM, or null without TLS. */
@@ -71,6 +77,64 @@ public final class Cluster implements AutoCloseable {
     /** Creates a topic. */
     public void createTopic(String name, int partitions, int replicas, Map<String, ?> configs) {
         declareTopics(List.of(Map.of("name", name, "partitions", partitions, "replicas", replicas, "configs", configs)));
+    }
+
+    /** Deletes a topic, and waits until the brokers have noticed. It fails if the topic does not exist. */
+    public void deleteTopic(String name) {
+        control.waitFor("/delete-topic", Map.of("topic", name), TIMEOUT);
+    }
+
+    /** Stores a record without a key, and returns the stored record. {@link NewRecord#value} describes the value. */
+    public JockoRecord produce(String topic, Object value) {
+        return produce(NewRecord.to(topic).value(value));
+    }
+
+    /** Stores a record, and returns the stored record. {@link NewRecord#value} describes the key and the value. */
+    public JockoRecord produce(String topic, Object key, Object value) {
+        return produce(NewRecord.to(topic).key(key).value(value));
+    }
+
+    /** Stores a record with acks=all, and returns the stored record. */
+    public JockoRecord produce(NewRecord record) {
+        return new JockoRecord(control.waitFor("/produce", record.fields, TIMEOUT));
+    }
+
+    /**
+     * Returns the committed records that a topic has now. The records of a partition are in the order of their offsets, and the
+     * partitions are merged by timestamp.
+     */
+    public List<JockoRecord> records(String topic) {
+        return records(topic, 0);
+    }
+
+    /** Waits until the topic has at least this many committed records, and returns all of them, like {@link #records(String)}. */
+    public List<JockoRecord> records(String topic, int count) {
+        return records(topic, count, TIMEOUT);
+    }
+
+    /** Is {@link #records(String, int)} with another timeout. */
+    public List<JockoRecord> records(String topic, int count, Duration timeout) {
+        var records = new ArrayList<JockoRecord>();
+        for (Object fields : control.waitFor("/records", Map.of("topic", topic, "count", count), timeout).getArray("records")) {
+            records.add(new JockoRecord((JsonObject) fields));
+        }
+        return records;
+    }
+
+    /**
+     * Returns the cluster to its baseline, which is its state at the start unless {@link #setBaseline} was called. It removes all
+     * records, groups and fault rules, makes all brokers available, and restores the topics, configs, schemas, users, ACLs and quotas.
+     *
+     * <p>Clients that are still running, such as Spring's listeners, keep working. Their topics are emptied instead of being
+     * recreated, so the offsets continue where they were.
+     */
+    public void reset() {
+        control.waitFor("/reset", Map.of(), TIMEOUT);
+    }
+
+    /** Makes the current topics, configs, schemas, users, ACLs and quotas the state to which {@link #reset} returns. */
+    public void setBaseline() {
+        control.waitFor("/baseline", Map.of(), TIMEOUT);
     }
 
     /** Declares topics, schemas, users, ACLs and quotas with a document of {@code jocko apply}, in YAML or JSON. */
@@ -142,6 +206,12 @@ public final class Cluster implements AutoCloseable {
         control.close();
     }
 
+    /** Includes the console's URL, so that a debugger shows it. */
+    @Override
+    public String toString() {
+        return "Jocko at " + bootstrapServers() + ", console at " + consoleUrl();
+    }
+
     private void declareTopics(List<Map<String, ?>> topics) {
         apply(JsonWriter.string(Map.of("topics", topics)));
     }
@@ -177,7 +247,7 @@ public final class Cluster implements AutoCloseable {
             return flag("--user=" + name + ":" + password);
         }
 
-        /** Requires TLS. Clients must trust {@link Cluster#caFile}. */
+        /** Requires TLS. Clients must trust {@link JockoCluster#caFile}. */
         public Builder tls() {
             return flag("--tls");
         }
@@ -189,11 +259,12 @@ public final class Cluster implements AutoCloseable {
         }
 
         /** Starts a cluster, and returns when it is ready. A failure leaves no process. */
-        public Cluster start() {
-            var cluster = new Cluster(new Control(flags));
+        public JockoCluster start() {
+            var cluster = new JockoCluster(new Control(flags));
             try {
                 if (!topics.isEmpty()) {
                     cluster.declareTopics(topics);
+                    cluster.setBaseline();
                 }
                 return cluster;
             } catch (JockoException e) {
