@@ -114,7 +114,7 @@ func (c *devCluster) serveControl(ctx context.Context, api *control.API, ready d
 		if ready.ConsoleURL, err = c.forwardToAvailable(url, (*node.Node).AdminAddr); err != nil {
 			return err
 		}
-		c.logger.Info("the console shows this cluster until its test ends", "url", ready.ConsoleURL)
+		c.logger.Info("console started", "url", ready.ConsoleURL)
 	}
 	for _, b := range c.Brokers {
 		ready.Brokers = append(ready.Brokers, devBroker{b.ID, b.Addr(), b.SchemaRegistryURL()})

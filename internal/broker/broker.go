@@ -93,8 +93,8 @@ type Options struct {
 	Lag        *lag.Meter
 	History    *history.Recorder
 	Registry   *registry.Registry
-	FaultRules *fault.Rules      // nil except in a test's cluster
-	Presence   *presence.Tracker // nil except in a test's cluster
+	FaultRules *fault.Rules       // nil except in a test's cluster
+	Presence   *presence.Reporter // nil except in a test's cluster
 	// AwaitUploads is archiver.Archiver.AwaitUploads.
 	AwaitUploads func(context.Context, []*replica.Partition)
 	// DescribeBackup is archiver.Archiver.Describe.

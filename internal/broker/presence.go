@@ -1,15 +1,10 @@
 package broker
 
 import (
-	"errors"
-	"net"
-
 	"github.com/travisjeffery/jocko/internal/fault"
-	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/server"
 )
 
 // The functions in this file report the activity of a test's clients to Options.Presence, which must not be nil.
@@ -53,10 +48,4 @@ func (f *fetch) noteConsumer() {
 	for topic := range f.session.topics {
 		f.b.notePresence(f.rq, presence.Consumer, topic)
 	}
-}
-
-func (b *Broker) noteClose(conn *server.Conn, reason metrics.CloseReason, err error) {
-	// A test kills a broker by closing the broker's sockets, which the server also counts as ClosedByPeer.
-	isKilled := errors.Is(err, net.ErrClosed)
-	b.Presence.NoteClose(conn, reason == metrics.ClosedByPeer && !isKilled)
 }

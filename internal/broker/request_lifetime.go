@@ -204,7 +204,7 @@ func awaitRebalance[R any](ctx context.Context, b *Broker, rq *Request, group st
 // credential. It implements server.Handler.
 func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error) {
 	if b.Presence != nil {
-		b.noteClose(conn, reason, err)
+		b.Presence.NoteClose(conn, reason == metrics.ClosedByPeer)
 	}
 	if c, ok := conn.State.(*connection); ok && c.sasl != nil {
 		b.logins.remove(&c.sasl.login)

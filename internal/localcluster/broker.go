@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -142,7 +143,10 @@ func (b *Broker) watch(run *node.Running) {
 // newEnv returns the environment for one run, and its kill switch if it has one.
 func (b *Broker) newEnv() (node.Env, *killSwitch) {
 	o := &b.cluster.options
-	env := node.Env{FS: o.FS, Logger: o.Logger, FirstUsers: o.Users, DialSource: b.cluster.Dial, Faults: o.Faults, Presence: o.Presence}
+	env := node.Env{FS: o.FS, Logger: o.Logger, FirstUsers: o.Users, DialSource: b.cluster.Dial, Faults: o.Faults}
+	if o.Presence != nil {
+		env.Presence = &presence.Reporter{Tracker: o.Presence, IsKilled: b.IsKilled}
+	}
 	if b.memory == nil && o.Standalone && o.Loopback == nil && !o.Pausable {
 		return env, nil
 	}

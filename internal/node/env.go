@@ -86,7 +86,7 @@ type Env struct {
 	// Faults, if not nil, makes client requests fail for a test.
 	Faults *fault.Rules
 	// Presence, if not nil, learns which clients of a test are running.
-	Presence *presence.Tracker
+	Presence *presence.Reporter
 }
 
 func (e Env) withDefaults() Env {

@@ -16,6 +16,9 @@ const (
 	// reconnectDelay is how long a consumer may take to reconnect after an outage. The Java client pauses for at most 1.2 seconds
 	// between attempts, and franz-go for at most 2.5 seconds.
 	reconnectDelay = 3 * time.Second
+	// retryDelay is how long a consumer may take to replace a connection that the consumer itself has closed after an outage, as the
+	// Java client does while its coordinator is loading.
+	retryDelay = 500 * time.Millisecond
 )
 
 // A Role is what a client does on a connection.
@@ -36,12 +39,12 @@ type Clients struct {
 
 // A Tracker holds what the clients of a cluster have done on each connection. The zero value is empty. It is safe for concurrent use.
 //
-// A client counts as running until the client itself closes its connections. If a broker closes a connection instead, for example
-// because the test has killed the broker, the next connection with the same client ID inherits the activity of the closed one.
+// A client counts as running while it has an open connection. If a broker has closed the connection, for example because the test has
+// killed the broker, then the client is interrupted: it still counts as running if it returns with the same client ID.
 type Tracker struct {
 	mu          sync.Mutex
-	open        map[any]*activity    // by connection
-	interrupted map[string]*activity // of the connections that a broker has closed, by client ID
+	open        map[any]*activity        // by connection
+	interrupted map[string]*interruption // by client ID
 }
 
 // activity is what one client has done on one or more connections.
@@ -52,6 +55,10 @@ type activity struct {
 	topics     map[string]bool
 }
 
+func newActivity(clientID string) *activity {
+	return &activity{clientID: clientID, topics: make(map[string]bool)}
+}
+
 func (a *activity) isOnlyProducer() bool { return !a.isMember && !a.isConsumer }
 
 func (a *activity) add(other *activity) {
@@ -60,22 +67,33 @@ func (a *activity) add(other *activity) {
 	maps.Copy(a.topics, other.topics)
 }
 
+// An interruption holds the activity on the connections of one client that a broker has closed.
+type interruption struct {
+	*activity
+	// leftAt is when the client itself last closed a connection after the interruption. It is zero if the client has not done that.
+	leftAt time.Time
+}
+
+// A Reporter connects one run of a broker to the cluster's Tracker.
+type Reporter struct {
+	Tracker *Tracker
+	// IsKilled reports whether the test has killed the broker. To the broker, a kill looks as if all clients had disconnected.
+	IsKilled func() bool
+}
+
 // NoteRequest records a request on an open connection, which any comparable value may identify. A Member has no topic.
-func (t *Tracker) NoteRequest(conn any, clientID string, role Role, topic string) {
+func (r *Reporter) NoteRequest(conn any, clientID string, role Role, topic string) {
+	t := r.Tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.open == nil {
 		t.open = make(map[any]*activity)
-		t.interrupted = make(map[string]*activity)
+		t.interrupted = make(map[string]*interruption)
 	}
 	a := t.open[conn]
 	if a == nil {
-		a = &activity{clientID: clientID, topics: make(map[string]bool)}
+		a = newActivity(clientID)
 		t.open[conn] = a
-	}
-	if earlier := t.interrupted[clientID]; earlier != nil {
-		a.add(earlier)
-		delete(t.interrupted, clientID)
 	}
 	a.isMember = a.isMember || role == Member
 	a.isConsumer = a.isConsumer || role == Consumer
@@ -85,36 +103,51 @@ func (t *Tracker) NoteRequest(conn any, clientID string, role Role, topic string
 }
 
 // NoteClose records the end of a connection, which either the client or the broker has closed.
-func (t *Tracker) NoteClose(conn any, isClosedByClient bool) {
+func (r *Reporter) NoteClose(conn any, isClosedByClient bool) {
+	isClosedByClient = isClosedByClient && !r.IsKilled()
+	t := r.Tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.open[conn]
-	delete(t.open, conn)
-	if a == nil || isClosedByClient {
+	if a == nil {
 		return
 	}
-	if earlier := t.interrupted[a.clientID]; earlier != nil {
-		a.add(earlier)
+	delete(t.open, conn)
+	earlier := t.interrupted[a.clientID]
+	switch {
+	case isClosedByClient && earlier != nil:
+		earlier.leftAt = time.Now()
+	case !isClosedByClient:
+		if earlier != nil {
+			a.add(earlier.activity)
+		}
+		t.interrupted[a.clientID] = &interruption{activity: a}
 	}
-	t.interrupted[a.clientID] = a
 }
 
 // AwaitRunning returns the clients that are running. All brokers must be available. It waits for at most three seconds for the
-// consumers whose connections a broker has closed, and then forgets those that have not reconnected. It stops waiting when ctx ends.
+// interrupted consumers, and then forgets those that have not returned. It stops waiting when ctx ends.
 //
-// An idle producer has no reason to reconnect, so nothing shows whether it is still running. It counts as running in this call only.
+// An interrupted producer that is idle has no reason to return, so nothing shows whether it is still running. It counts as running
+// in this call, but not in later ones.
 func (t *Tracker) AwaitRunning(ctx context.Context) Clients {
 	deadline := time.Now().Add(reconnectDelay)
-	for isWaiting := t.hasOpenConnections() || t.expectsConsumer(); isWaiting && ctx.Err() == nil; {
+	if t.hasOpenConnections() {
 		time.Sleep(closeDelay)
-		isWaiting = t.expectsConsumer() && time.Now().Before(deadline)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for t.expectsConsumerLocked() && time.Now().Before(deadline) && ctx.Err() == nil {
+		t.mu.Unlock()
+		time.Sleep(closeDelay)
+		t.mu.Lock()
+	}
 	running := Clients{Members: make(map[string]bool), Topics: make(map[string]bool)}
-	for _, a := range t.interrupted {
-		if a.isOnlyProducer() {
-			maps.Copy(running.Topics, a.topics)
+	for clientID, earlier := range t.interrupted {
+		if current := t.findOpenLocked(clientID); current != nil {
+			current.add(earlier.activity)
+		} else if earlier.isOnlyProducer() && earlier.leftAt.IsZero() {
+			maps.Copy(running.Topics, earlier.topics)
 		}
 	}
 	clear(t.interrupted)
@@ -133,12 +166,22 @@ func (t *Tracker) hasOpenConnections() bool {
 	return len(t.open) > 0
 }
 
-// expectsConsumer reports whether an interrupted consumer has yet to reconnect.
-func (t *Tracker) expectsConsumer() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, a := range t.interrupted {
-		if !a.isOnlyProducer() {
+// findOpenLocked returns the activity on any open connection of a client, or nil.
+func (t *Tracker) findOpenLocked(clientID string) *activity {
+	for _, a := range t.open {
+		if a.clientID == clientID {
+			return a
+		}
+	}
+	return nil
+}
+
+// expectsConsumerLocked reports whether an interrupted consumer may still return.
+func (t *Tracker) expectsConsumerLocked() bool {
+	for clientID, earlier := range t.interrupted {
+		hasReturned := t.findOpenLocked(clientID) != nil
+		hasLeft := !earlier.leftAt.IsZero() && time.Since(earlier.leftAt) > retryDelay
+		if !earlier.isOnlyProducer() && !hasReturned && !hasLeft {
 			return true
 		}
 	}

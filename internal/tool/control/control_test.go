@@ -27,9 +27,10 @@ import (
 )
 
 type fixture struct {
-	t       *testing.T
-	cluster *localcluster.Cluster
-	api     *control.API
+	t        *testing.T
+	cluster  *localcluster.Cluster
+	presence *presence.Tracker
+	api      *control.API
 }
 
 // start starts a cluster with SASL and ACLs, which the API must not depend on. overrides has pairs of config keys and values.
@@ -52,7 +53,7 @@ func start(t *testing.T, nodes int, overrides ...string) *fixture {
 		o.Loopback = virtualnet.New().Host("127.0.0.1")
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // for the timeouts of gossip
 	}
-	f := &fixture{t: t}
+	f := &fixture{t: t, presence: o.Presence}
 	var err error
 	f.cluster, err = localcluster.New(o)
 	f.must(err)

@@ -144,7 +144,8 @@ func TestCallsAsLinesRunConcurrently(t *testing.T) {
 		exchange := func(call string, want ...string) {
 			fmt.Fprintln(calls, call)
 			for _, text := range want {
-				if lines.Scan(); !strings.Contains(lines.Text(), text) {
+				lines.Scan()
+				if !strings.Contains(lines.Text(), text) {
 					t.Errorf("%s: got %s, want %s", call, lines.Text(), text)
 				}
 			}

@@ -153,14 +153,14 @@ func (f *fixture) startCopier(opts ...kgo.Opt) {
 func TestRunningApplicationSurvivesResets(t *testing.T) {
 	for name, failure := range map[string]string{"no failure": "", "kill": "/brokers/1/kill", "stop": "/brokers/1/stop"} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := start(t, 1)
-			f.run(`/apply topics: [{name: in, configs: {cleanup.policy: compact}}, {name: out}]`)
-			f.startCopier()
-			f.run(`/wait/group {"group": "copier"}`)
-			time.Sleep(500 * time.Millisecond) // the copier looks up the end of its input
-			for round := range 3 {
-				f.run(fmt.Sprintf(`
+			synctest.Test(t, func(t *testing.T) {
+				f := start(t, 1)
+				f.run(`/apply topics: [{name: in, configs: {cleanup.policy: compact}}, {name: out}]`)
+				f.startCopier()
+				f.run(`/wait/group {"group": "copier"}`)
+				time.Sleep(time.Second) // the copier looks up the end of its input
+				for round := range 3 {
+					f.run(fmt.Sprintf(`
 					/produce {"topic": "in", "key": "k", "value": "round-%[1]d"} => "offset":%[1]d
 					/produce {"topic": "extra"} => "offset":0
 					/wait/lag {"group": "copier"}
@@ -170,15 +170,16 @@ func TestRunningApplicationSurvivesResets(t *testing.T) {
 					/reset
 					/records {"topic": "in"} => {"records":[]}
 					/records {"topic": "out"} => {"records":[]}`, round, failure))
-			}
-			if got := f.describe(); !strings.Contains(got, "cleanup.policy:compact") || strings.Contains(got, "extra") {
-				t.Errorf("got\n%s\nwant the compacted topic in, and no topic extra", got)
-			}
+				}
+				if got := f.describe(); !strings.Contains(got, "cleanup.policy:compact") || strings.Contains(got, "extra") {
+					t.Errorf("got\n%s\nwant the compacted topic in, and no topic extra", got)
+				}
+			})
 		})
 	}
 }
 
-// connectUntilCrash returns a client, and a function that closes the client's connections for good, as the end of its process would.
+// connectUntilCrash returns a client, and a function that closes the client's connections permanently, as the end of its process would.
 func (f *fixture) connectUntilCrash(opts ...kgo.Opt) (_ *kgo.Client, crash func()) {
 	alive, crash := context.WithCancel(context.Background())
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -218,7 +219,10 @@ func TestResetRemovesWhatCrashedClientsLeftBehind(t *testing.T) {
 	for _, crash := range append(crashes, crash) {
 		crash()
 	}
-	time.Sleep(time.Second)
+	for hasNoticed := false; !hasNoticed; { // each call pauses while a connection is open
+		running := f.presence.AwaitRunning(t.Context())
+		hasNoticed = len(running.Members) == 0 && len(running.Topics) == 0
+	}
 	f.run(`
 		/reset
 		/produce {"topic": "t"} => "offset":0`)
