@@ -28,7 +28,7 @@ type Cluster struct {
 
 	tb        testing.TB
 	local     *localcluster.Cluster
-	faults    fault.Rules
+	faults    *fault.Rules
 	api       *control.API
 	authority *certs.Authority // nil without TLS
 	loopback  *virtualnet.Host // the network of the client listeners; nil for the operating system's
@@ -51,7 +51,7 @@ func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 func startCluster(tb testing.TB, local localcluster.Options, opts []Option) *Cluster {
 	tb.Helper()
 	o := newOptions(tb, opts)
-	c := &Cluster{tb: tb, loopback: o.selectLoopback()}
+	c := &Cluster{tb: tb, faults: new(fault.Rules), loopback: o.selectLoopback()}
 	var err error
 	if o.authority != nil {
 		c.authority, err = o.authority()
@@ -63,7 +63,7 @@ func startCluster(tb testing.TB, local localcluster.Options, opts []Option) *Clu
 	local.Users = o.users
 	local.Authority = c.authority
 	local.Loopback = c.loopback
-	local.Faults = &c.faults
+	local.Faults = c.faults
 	local.Presence = new(presence.Tracker)
 	local.Logger = o.logger
 	c.local, err = localcluster.New(local)

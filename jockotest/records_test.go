@@ -1,6 +1,7 @@
 package jockotest_test
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 	"testing/synctest"
@@ -49,4 +50,20 @@ func TestResetOfASharedCluster(t *testing.T) {
 			cluster.Reset()
 		}
 	})
+}
+
+// recordingTest records a failure instead of reporting it.
+type recordingTest struct {
+	testing.TB
+	failure string
+}
+
+func (r *recordingTest) Fatalf(format string, args ...any) { r.failure = fmt.Sprintf(format, args...) }
+
+func TestSubtestGetsItsOwnFailures(t *testing.T) {
+	subtest := &recordingTest{TB: t}
+	jockotest.Start(t).For(subtest).Records("orders")
+	if want := `jockotest: topic "orders" does not exist`; subtest.failure != want {
+		t.Errorf("got %q, want %q", subtest.failure, want)
+	}
 }

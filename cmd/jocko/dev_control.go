@@ -79,7 +79,7 @@ func (d *devCommand) runControlled(ctx context.Context, in io.Reader, out, log i
 	}
 	api := control.New(control.Options{
 		Cluster: c.Cluster, Faults: o.Faults, Presence: o.Presence, Token: ready.Token, Logger: c.logger,
-		Stop: func() { stop(stopReason("the test requested it")) },
+		Stop: func() { stop(stopReason("the test has stopped the cluster")) },
 	})
 	go func() {
 		api.ServeLines(ctx, in, out)

@@ -150,7 +150,7 @@ func TestDevControlSurvivesARequestForAThreadDump(t *testing.T) {
 }
 
 func TestDevControlEnds(t *testing.T) {
-	for _, reason := range []string{"the test requested it", "standard input is closed", "the parent process has ended"} {
+	for _, reason := range []string{"the test has stopped the cluster", "standard input is closed", "the parent process has ended"} {
 		input, redirection := openInput(t)
 		// The trap keeps the shell from replacing itself with the command.
 		p := startDev(t, "trap : EXIT; "+redirection, []string{
@@ -164,7 +164,7 @@ func TestDevControlEnds(t *testing.T) {
 		}
 		expectStatus(t, http.MethodPost, ready.ControlURL+"/stop", "", http.StatusUnauthorized)
 		switch reason {
-		case "the test requested it":
+		case "the test has stopped the cluster":
 			expectStatus(t, http.MethodPost, ready.ControlURL+"/stop", ready.Token, http.StatusOK)
 		case "standard input is closed":
 			input.Close()

@@ -30,6 +30,7 @@ import (
 func (b *Broker) joinGroup(ctx context.Context, rq *Request,
 	m *protocol.JoinGroupRequest,
 ) *protocol.JoinGroupResponse {
+	b.noteMember(rq, m.MemberId)
 	if err := rq.check(toReadGroup, m.GroupId); err != nil {
 		return joinGroupError(rq, b.code(err))
 	}

@@ -16,6 +16,7 @@ import (
 func (b *Broker) heartbeat(ctx context.Context, rq *Request,
 	m *protocol.HeartbeatRequest,
 ) *protocol.HeartbeatResponse {
+	b.noteMember(rq, m.MemberId)
 	err := rq.check(toReadGroup, m.GroupId)
 	if err == nil {
 		err = b.Groups.Heartbeat(ctx, m)

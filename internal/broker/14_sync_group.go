@@ -19,6 +19,7 @@ import (
 func (b *Broker) syncGroup(ctx context.Context, rq *Request,
 	m *protocol.SyncGroupRequest,
 ) *protocol.SyncGroupResponse {
+	b.noteMember(rq, m.MemberId)
 	if rq.Version() >= 5 && (m.ProtocolType == nil || m.ProtocolName == nil) {
 		return &protocol.SyncGroupResponse{ErrorCode: int16(protocol.ErrInconsistentGroupProtocol)}
 	}

@@ -25,6 +25,7 @@ import (
 func (b *Broker) consumerGroupHeartbeat(ctx context.Context, rq *Request,
 	m *protocol.ConsumerGroupHeartbeatRequest,
 ) *protocol.ConsumerGroupHeartbeatResponse {
+	b.noteMember(rq, m.MemberId)
 	if !b.consumerProtocolEnabled(rq) {
 		return &protocol.ConsumerGroupHeartbeatResponse{ErrorCode: int16(
 			protocol.ErrUnsupportedVersion)}

@@ -17,6 +17,7 @@ import (
 func (b *Broker) shareGroupHeartbeat(ctx context.Context, rq *Request,
 	m *protocol.ShareGroupHeartbeatRequest,
 ) (resp *protocol.ShareGroupHeartbeatResponse) {
+	b.noteMember(rq, m.MemberId)
 	err := checkShareGroup(rq, toReadGroup, m.GroupId)
 	if err == nil && (m.MemberId == "" || len(m.MemberId) > maxShareMemberID) {
 		err = protocol.ErrInvalidRequest

@@ -28,6 +28,7 @@ import (
 func (b *Broker) streamsGroupHeartbeat(ctx context.Context, rq *Request,
 	m *protocol.StreamsGroupHeartbeatRequest,
 ) *protocol.StreamsGroupHeartbeatResponse {
+	b.noteMember(rq, m.MemberId)
 	err := b.checkStreamsGroup(rq, toReadGroup, m.GroupId)
 	if err == nil && m.Topology != nil {
 		err = checkTopologyTopics(rq, m.Topology)

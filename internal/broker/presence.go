@@ -3,11 +3,10 @@ package broker
 import (
 	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/presence"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// The functions in this file report the activity of a test's clients to Options.Presence, which must not be nil.
+// The functions in this file report the activity of a test's clients to Options.Presence.
 
 // isFromTestedClient reports whether a request comes from the application under test, and not from the control API or the console.
 func (rq *Request) isFromTestedClient() bool {
@@ -22,30 +21,28 @@ func (rq *Request) resolveTopicName(topic topicKey) string {
 	return topic.name
 }
 
-func (b *Broker) notePresence(rq *Request, role presence.Role, topic topicKey) {
-	if rq.isFromTestedClient() {
-		b.Presence.NoteRequest(rq.Conn, rq.ClientID(), role, rq.resolveTopicName(topic))
+func (b *Broker) noteUse(rq *Request, kind presence.Kind, name string) {
+	if b.Presence != nil && rq.isFromTestedClient() {
+		b.Presence.NoteRequest(rq.Conn, rq.ClientID(), presence.Use{Kind: kind, Name: name})
 	}
 }
 
-// noteMember reports a request if only a member of a group sends its API.
-func (b *Broker) noteMember(rq *Request) {
-	switch rq.Header.Key {
-	case protocol.JoinGroup, protocol.Heartbeat, protocol.ConsumerGroupHeartbeat, protocol.ShareGroupHeartbeat, protocol.StreamsGroupHeartbeat:
-		b.notePresence(rq, presence.Member, topicKey{})
-	}
+func (b *Broker) noteMember(rq *Request, memberID string) {
+	b.noteUse(rq, presence.Membership, memberID)
 }
 
-// noteProducer reports a producer if its first batch has a sequence number.
+// noteProducer tells an idempotent producer from another by the first of its batches.
 func (b *Broker) noteProducer(rq *Request, topic topicKey, batches []byte) {
+	kind := presence.ProducingUnsequenced
 	if batch, _, err := record.Next(batches); err == nil && batch.HasProducerID() {
-		b.notePresence(rq, presence.IdempotentProducer, topic)
+		kind = presence.ProducingInSequence
 	}
+	b.noteUse(rq, kind, rq.resolveTopicName(topic))
 }
 
 // noteConsumer reports all topics of the fetch's session.
 func (f *fetch) noteConsumer() {
 	for topic := range f.session.topics {
-		f.b.notePresence(f.rq, presence.Consumer, topic)
+		f.b.noteUse(f.rq, presence.Consuming, f.rq.resolveTopicName(topic))
 	}
 }

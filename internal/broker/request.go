@@ -129,9 +129,6 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 		return nil, err
 	}
 	b.beginAccounting(rq)
-	if b.Presence != nil {
-		b.noteMember(rq)
-	}
 	if a.start != nil {
 		return a.start(b, rq)
 	}

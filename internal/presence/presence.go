@@ -1,6 +1,6 @@
 // Package presence tracks which clients of a test's cluster are still running, and which topics they depend on. A reset of the
-// cluster needs this knowledge, because a running client remembers offsets and sequence numbers that a recreated topic would not have.
-// Only a local cluster has a Tracker: no config enables one.
+// cluster needs this knowledge, because a running client remembers offsets, sequence numbers and leader epochs that a recreated topic
+// would not have. Only a local cluster has a Tracker: no config enables one.
 package presence
 
 import (
@@ -13,65 +13,72 @@ import (
 const (
 	// closeDelay is how long a broker may take to notice that a client has closed a connection.
 	closeDelay = 10 * time.Millisecond
-	// reconnectDelay is how long a consumer may take to reconnect after an outage. The Java client pauses for at most 1.2 seconds
-	// between attempts, and franz-go for at most 2.5 seconds.
-	reconnectDelay = 3 * time.Second
-	// retryDelay is how long a consumer may take to replace a connection that the consumer itself has closed after an outage, as the
-	// Java client does while its coordinator is loading.
+	// reconnectDelay is how long a member of a group may take to reconnect after an outage. A member sends a heartbeat every five
+	// seconds by default, and the Java client pauses for up to 1.2 seconds between attempts to connect.
+	reconnectDelay = 7 * time.Second
+	// retryDelay is how long a client may take to replace a connection that the client itself has closed after an outage, as the Java
+	// client does while its coordinator is loading.
 	retryDelay = 500 * time.Millisecond
+	// pollInterval separates the checks whether a member has reconnected.
+	pollInterval = 10 * time.Millisecond
 )
 
-// A Role is what a client does on a connection.
-type Role int
+// A Use is one thing that a client depends on.
+type Use struct {
+	Kind Kind
+	Name string // the member ID for the kind Membership, and otherwise the topic
+}
 
-// The roles that make a client depend on the cluster's state.
+// Kind is how a client uses the cluster.
+type Kind int
+
+// The kinds of use.
 const (
-	Member             Role = iota // joins a group or sends heartbeats to it
-	Consumer                       // fetches from a topic
-	IdempotentProducer             // produces to a topic with sequence numbers
+	Membership           Kind = iota // the client is a member of a group
+	Consuming                        // the client remembers its offsets in the topic
+	ProducingInSequence              // the client is an idempotent producer, which remembers its sequence numbers in the topic
+	ProducingUnsequenced             // the client is another producer, which remembers only the topic's leader epochs
 )
 
-// Clients describes the clients that are running.
+// Clients describes what the clients that may still be running depend on.
 type Clients struct {
-	Members map[string]bool // the client IDs of group members
-	Topics  map[string]bool // the topics of consumers and of idempotent producers
+	// Connected holds the uses of the clients that have an open connection.
+	Connected map[Use]bool
+	// Missing holds the uses of the clients that have not returned since a broker closed their connections. Such a client has either
+	// ended during the outage, or is idle and has no reason to reconnect.
+	Missing map[Use]bool
 }
 
 // A Tracker holds what the clients of a cluster have done on each connection. The zero value is empty. It is safe for concurrent use.
 //
-// A client counts as running while it has an open connection. If a broker has closed the connection, for example because the test has
-// killed the broker, then the client is interrupted: it still counts as running if it returns with the same client ID.
+// A client has ended when it has closed its connections. If a broker closes a connection instead, for example because the test has
+// killed the broker, then the client is interrupted. The Tracker recognizes its return by its client ID.
 type Tracker struct {
 	mu          sync.Mutex
 	open        map[any]*activity        // by connection
 	interrupted map[string]*interruption // by client ID
 }
 
-// activity is what one client has done on one or more connections.
+// activity is what a client has done on one connection.
 type activity struct {
-	clientID   string
-	isMember   bool
-	isConsumer bool
-	topics     map[string]bool
+	clientID string
+	uses     map[Use]bool
 }
 
-func newActivity(clientID string) *activity {
-	return &activity{clientID: clientID, topics: make(map[string]bool)}
-}
-
-func (a *activity) isOnlyProducer() bool { return !a.isMember && !a.isConsumer }
-
-func (a *activity) add(other *activity) {
-	a.isMember = a.isMember || other.isMember
-	a.isConsumer = a.isConsumer || other.isConsumer
-	maps.Copy(a.topics, other.topics)
-}
-
-// An interruption holds the activity on the connections of one client that a broker has closed.
+// An interruption holds the uses on those connections of one client that a broker has closed.
 type interruption struct {
-	*activity
-	// leftAt is when the client itself last closed a connection after the interruption. It is zero if the client has not done that.
+	uses map[Use]bool
+	// leftAt is when the client, after its return, last closed a connection itself. It is zero if the client has not done that.
 	leftAt time.Time
+}
+
+func (i *interruption) isMember() bool {
+	for use := range i.uses {
+		if use.Kind == Membership {
+			return true
+		}
+	}
+	return false
 }
 
 // A Reporter connects one run of a broker to the cluster's Tracker.
@@ -81,8 +88,8 @@ type Reporter struct {
 	IsKilled func() bool
 }
 
-// NoteRequest records a request on an open connection, which any comparable value may identify. A Member has no topic.
-func (r *Reporter) NoteRequest(conn any, clientID string, role Role, topic string) {
+// NoteRequest records a request on an open connection, which any comparable value may identify.
+func (r *Reporter) NoteRequest(conn any, clientID string, use Use) {
 	t := r.Tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,16 +97,10 @@ func (r *Reporter) NoteRequest(conn any, clientID string, role Role, topic strin
 		t.open = make(map[any]*activity)
 		t.interrupted = make(map[string]*interruption)
 	}
-	a := t.open[conn]
-	if a == nil {
-		a = newActivity(clientID)
-		t.open[conn] = a
+	if t.open[conn] == nil {
+		t.open[conn] = &activity{clientID: clientID, uses: make(map[Use]bool)}
 	}
-	a.isMember = a.isMember || role == Member
-	a.isConsumer = a.isConsumer || role == Consumer
-	if topic != "" {
-		a.topics[topic] = true
-	}
+	t.open[conn].uses[use] = true
 }
 
 // NoteClose records the end of a connection, which either the client or the broker has closed.
@@ -119,17 +120,14 @@ func (r *Reporter) NoteClose(conn any, isClosedByClient bool) {
 		earlier.leftAt = time.Now()
 	case !isClosedByClient:
 		if earlier != nil {
-			a.add(earlier.activity)
+			maps.Copy(a.uses, earlier.uses)
 		}
-		t.interrupted[a.clientID] = &interruption{activity: a}
+		t.interrupted[a.clientID] = &interruption{uses: a.uses}
 	}
 }
 
-// AwaitRunning returns the clients that are running. All brokers must be available. It waits for at most three seconds for the
-// interrupted consumers, and then forgets those that have not returned. It stops waiting when ctx ends.
-//
-// An interrupted producer that is idle has no reason to return, so nothing shows whether it is still running. It counts as running
-// in this call, but not in later ones.
+// AwaitRunning returns the clients that may still be running. All brokers must be available. It first waits for the interrupted members
+// of groups to return, for at most seven seconds or until ctx ends. Later calls no longer report a client that this call finds missing.
 func (t *Tracker) AwaitRunning(ctx context.Context) Clients {
 	deadline := time.Now().Add(reconnectDelay)
 	if t.hasOpenConnections() {
@@ -137,27 +135,24 @@ func (t *Tracker) AwaitRunning(ctx context.Context) Clients {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for t.expectsConsumerLocked() && time.Now().Before(deadline) && ctx.Err() == nil {
+	for t.expectsMemberLocked() && time.Now().Before(deadline) && ctx.Err() == nil {
 		t.mu.Unlock()
-		time.Sleep(closeDelay)
+		time.Sleep(pollInterval)
 		t.mu.Lock()
 	}
-	running := Clients{Members: make(map[string]bool), Topics: make(map[string]bool)}
+	clients := Clients{Connected: make(map[Use]bool), Missing: make(map[Use]bool)}
 	for clientID, earlier := range t.interrupted {
 		if current := t.findOpenLocked(clientID); current != nil {
-			current.add(earlier.activity)
-		} else if earlier.isOnlyProducer() && earlier.leftAt.IsZero() {
-			maps.Copy(running.Topics, earlier.topics)
+			maps.Copy(current.uses, earlier.uses)
+		} else if earlier.leftAt.IsZero() {
+			maps.Copy(clients.Missing, earlier.uses)
 		}
 	}
 	clear(t.interrupted)
 	for _, a := range t.open {
-		maps.Copy(running.Topics, a.topics)
-		if a.isMember {
-			running.Members[a.clientID] = true
-		}
+		maps.Copy(clients.Connected, a.uses)
 	}
-	return running
+	return clients
 }
 
 func (t *Tracker) hasOpenConnections() bool {
@@ -176,12 +171,12 @@ func (t *Tracker) findOpenLocked(clientID string) *activity {
 	return nil
 }
 
-// expectsConsumerLocked reports whether an interrupted consumer may still return.
-func (t *Tracker) expectsConsumerLocked() bool {
+// expectsMemberLocked reports whether an interrupted member of a group may still return.
+func (t *Tracker) expectsMemberLocked() bool {
 	for clientID, earlier := range t.interrupted {
 		hasReturned := t.findOpenLocked(clientID) != nil
-		hasLeft := !earlier.leftAt.IsZero() && time.Since(earlier.leftAt) > retryDelay
-		if !earlier.isOnlyProducer() && !hasReturned && !hasLeft {
+		hasEnded := !earlier.leftAt.IsZero() && time.Since(earlier.leftAt) > retryDelay
+		if earlier.isMember() && !hasReturned && !hasEnded {
 			return true
 		}
 	}

@@ -177,6 +177,9 @@ func decode(r io.Reader, body any) error {
 	err = decoder.Decode(body)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
+		if strings.HasPrefix(wrong.Field, "headers.") {
+			field = "the " + field + " of a header"
+		}
 		kind := wrong.Type.Kind().String()
 		want := cmp.Or(map[string]string{"slice": "array", "struct": "object"}[kind], kind)
 		return fmt.Errorf("%s: got %s, want %s", cmp.Or(field, "the body"), wrong.Value, want)

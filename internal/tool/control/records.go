@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -120,6 +121,9 @@ func (a *API) explainProduceFailure(ctx context.Context, r *kgo.Record, err erro
 	if errors.Is(err, kerr.UnknownTopicOrPartition) && !a.hasTopic(r.Topic) {
 		return fmt.Errorf("topic %q does not exist, and the broker has not created it automatically", r.Topic)
 	}
+	if errors.Is(err, kerr.InvalidRecord) && r.Key == nil {
+		return fmt.Errorf("producing to %s: the broker has rejected a record without a key, as it does if the topic is compacted: %w", r.Topic, err)
+	}
 	if ctx.Err() == nil {
 		return fmt.Errorf("producing to %s: %w", r.Topic, err)
 	}
@@ -136,24 +140,36 @@ func (a *API) encode(ctx context.Context, adm client.Client, subject string, dat
 	if err != nil {
 		return nil, err
 	}
-	encoder, err := a.findEncoder(ctx, adm, subject)
+	encoders, err := a.findEncoders(ctx, adm, subject)
 	text, isText := data.(string)
 	switch {
 	case err != nil:
 		return nil, err
-	case encoder == nil && isText:
+	case encoders == nil && isText:
 		return append([]byte{}, text...), nil
-	case encoder == nil:
+	case encoders == nil:
 		return asJSON, nil
 	}
-	encoded, err := encoder.Encode(asJSON)
+	encoded, err := encodeWithFirstMatch(encoders, asJSON)
 	if err != nil && isText && json.Valid([]byte(text)) { // the schema is not that of a string, so the string holds the JSON to encode
-		encoded, err = encoder.Encode([]byte(text))
+		encoded, err = encodeWithFirstMatch(encoders, []byte(text))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("it does not match the latest schema of the subject %s: %w. To store it without a schema, pass bytes", subject, err)
 	}
 	return encoded, nil
+}
+
+func encodeWithFirstMatch(encoders []*schemaregistry.Encoder, text []byte) ([]byte, error) {
+	var reasons []string
+	for _, encoder := range encoders {
+		encoded, err := encoder.Encode(text)
+		if err == nil {
+			return encoded, nil
+		}
+		reasons = append(reasons, err.Error())
+	}
+	return nil, errors.New(strings.Join(reasons, "; "))
 }
 
 // marshalJSON is like json.Marshal, but leaves the characters <, > and & unescaped.
@@ -165,8 +181,9 @@ func marshalJSON(value any) ([]byte, error) {
 	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
 }
 
-// findEncoder returns nil if the subject does not exist.
-func (a *API) findEncoder(ctx context.Context, adm client.Client, subject string) (*schemaregistry.Encoder, error) {
+// findEncoders returns an encoder for a subject's latest schema or, for Protobuf, one for each of its top-level messages. It returns
+// nil if the subject does not exist.
+func (a *API) findEncoders(ctx context.Context, adm client.Client, subject string) ([]*schemaregistry.Encoder, error) {
 	if !a.hasTopic(registry.Topic) {
 		return nil, nil
 	}
@@ -174,7 +191,21 @@ func (a *API) findEncoder(ctx context.Context, adm client.Client, subject string
 	if exists, err := schemas.HasSubject(ctx, subject); !exists || err != nil {
 		return nil, err
 	}
-	return schemas.NewEncoder(ctx, schemaregistry.Selector{Subject: subject, Version: schemaregistry.Latest})
+	selector := schemaregistry.Selector{Subject: subject, Version: schemaregistry.Latest}
+	first, err := schemas.NewEncoder(ctx, selector)
+	if err != nil {
+		return nil, err
+	}
+	encoders := []*schemaregistry.Encoder{first}
+	for i := 1; i < len(first.Messages); i++ {
+		selector.Message = first.Messages[i]
+		next, err := schemas.NewEncoder(ctx, selector)
+		if err != nil {
+			return nil, err
+		}
+		encoders = append(encoders, next)
+	}
+	return encoders, nil
 }
 
 // Records waits until a topic has at least count committed records, and returns all of them. The records of a partition are in the
@@ -183,12 +214,13 @@ func (a *API) findEncoder(ctx context.Context, adm client.Client, subject string
 //
 // If count is 0, a missing topic is an error. Otherwise Records waits for the topic too. It fails when ctx ends.
 func (a *API) Records(ctx context.Context, topic string, count int) ([]Record, error) {
-	switch _, err := a.lookupTopic(topic); {
-	case topic == "":
+	if topic == "" {
 		return nil, errors.New("topic is missing")
-	case count < 0:
+	}
+	if count < 0 {
 		return nil, fmt.Errorf("count %d is negative", count)
-	case count == 0 && err != nil:
+	}
+	if _, err := a.lookupTopic(topic); err != nil && count == 0 {
 		return nil, err
 	}
 	if err := a.awaitEndingTransactions(ctx); err != nil {
@@ -206,6 +238,9 @@ func (a *API) Records(ctx context.Context, topic string, count int) ([]Record, e
 		return reader.checkCount(topic, count)
 	})
 	if err != nil {
+		if outage := a.checkMajority(); outage != nil {
+			return nil, fmt.Errorf("%w (%v)", err, outage)
+		}
 		return nil, err
 	}
 	// The wait may have used up nearly all of its time, so the requests for schemas get their own.
@@ -224,7 +259,7 @@ func (a *API) awaitEndingTransactions(ctx context.Context) error {
 		filter := client.TransactionFilter{States: []string{"PrepareCommit", "PrepareAbort"}, LongerThan: -1}
 		ending, err := client.ListTransactions(ctx, adm, filter)
 		if err == nil && len(ending) > 0 {
-			err = fmt.Errorf("the transaction %s has not finished ending", ending[0].TransactionalID)
+			err = fmt.Errorf("the markers of the transaction %s are not written yet", ending[0].TransactionalID)
 		}
 		return err
 	})

@@ -44,11 +44,14 @@ func TestProduceAndRecords(t *testing.T) {
 			/produce {"topic": "t", "value": "a", "value_base64": "YQ=="} => !not both
 			/produce {"topic": "t", "value": "` + strings.Repeat("a", 100) + `"} => !producing to t
 			/produce {"topic": "t*"} => !t*
+			/produce {"topic": "t", "headers": [{"key": "a", "value": 1}]} => !the value of a header: got number, want string
+			/apply topics: [{name: compacted, configs: {cleanup.policy: compact}}]
+			/produce {"topic": "compacted"} => !a record without a key
 			/produce {} => !topic is missing
 			/brokers/1/kill
 			/brokers/2/kill
 			/produce {"topic": "t", "timeout_ms": 5000} => !timed out after 5s: the partition needs an available leader
-			/records {"topic": "t", "timeout_ms": 5000} => !timed out after 5s`)
+			/records {"topic": "t", "timeout_ms": 5000} => !broker 1 is stopped, and broker 2 is stopped`)
 	})
 }
 
@@ -74,7 +77,10 @@ func TestRecordsWithSchemas(t *testing.T) {
 			/produce {"topic": "t", "value": "tea"} => !To store it without a schema, pass bytes
 			/produce {"topic": "t", "value_base64": "AAAAAAH/"}
 			/records {"topic": "t"} => "value":"{"id":1}"
-			/records {"topic": "t"} => "value":null,"value_base64":"AAAAAAH/","headers"`)
+			/records {"topic": "t"} => "value":null,"value_base64":"AAAAAAH/","headers"
+			/apply schemas: [{subject: p-value, type: protobuf, schema: 'syntax = "proto3"; message A { int32 a = 1; } message B { int32 b = 1; }'}]
+			/produce {"topic": "p", "value": {"b": 1}} => "value":"{"b":1}"
+			/produce {"topic": "p", "value": {"c": 1}} => !message B: unknown field`)
 	})
 }
 

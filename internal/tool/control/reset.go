@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/localcluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/presence"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -37,8 +39,11 @@ func (a *API) SetBaseline(ctx context.Context) error {
 	}
 	next := baseline{image: img}
 	if img.Topic(registry.Topic) != nil {
-		err = a.pollBrokers(ctx, func(ctx context.Context, adm client.Client) (err error) {
-			next.schemas, err = schemaregistry.ForCluster(adm).TakeSnapshot(ctx)
+		err = a.pollBrokers(ctx, func(ctx context.Context, adm client.Client) error {
+			configured, err := a.listConfiguredSubjects(ctx, adm)
+			if err == nil {
+				next.schemas, err = schemaregistry.ForCluster(adm).TakeSnapshot(ctx, configured)
+			}
 			return ignoreNoRegistry(err)
 		})
 	}
@@ -77,8 +82,8 @@ func (a *API) DeleteTopic(ctx context.Context, name string) error {
 // deletes all records and groups, and restores the topics, configs, schemas, users, ACLs and quotas.
 //
 // The clients that are still running must keep working, because tests share a cluster mostly in order to share an application. Such
-// clients remember offsets and sequence numbers. Their topics are therefore emptied instead of being deleted or recreated, and their
-// groups are kept.
+// clients remember offsets, sequence numbers, leader epochs and schema IDs. Their topics are therefore emptied instead of being deleted
+// or recreated, and their groups and the subjects of their topics are kept.
 //
 // Reset fails if the cluster has a mirror, if a broker cannot start, or when ctx ends. It may then be called again.
 func (a *API) Reset(ctx context.Context) error {
@@ -95,8 +100,8 @@ func (a *API) Reset(ctx context.Context) error {
 	for mirror := range before.Mirrors() {
 		return fmt.Errorf("a cluster with a mirror cannot be reset: delete the mirror %s first", mirror.Name)
 	}
-	running := a.opt.Presence.AwaitRunning(ctx)
-	r := reset{api: a, before: before, runningMembers: running.Members, topicsInUse: running.Topics}
+	clients := a.opt.Presence.AwaitRunning(ctx)
+	r := reset{api: a, before: before, clients: clients, topicsInUse: findTopicsInUse(before, clients), groupsInUse: make(map[string]bool)}
 	// Each step skips what is already done, so a later attempt continues where an earlier one has failed.
 	err = a.pollBrokers(ctx, func(ctx context.Context, adm client.Client) error {
 		for _, step := range []func(context.Context, client.Client) error{
@@ -137,10 +142,30 @@ func (a *API) reviveBrokers(ctx context.Context) error {
 
 // reset holds the state of one call of Reset.
 type reset struct {
-	api            *API
-	before         *metadata.Image // when the call began
-	runningMembers map[string]bool // by client ID
-	topicsInUse    map[string]bool // by running clients
+	api         *API
+	before      *metadata.Image // the metadata at the start of the call
+	clients     presence.Clients
+	topicsInUse map[string]bool // the names of the topics that a running client depends on
+	groupsInUse map[string]bool // the IDs of the groups that have a running member
+}
+
+// findTopicsInUse returns the topics whose recreation could break a client.
+func findTopicsInUse(img *metadata.Image, clients presence.Clients) map[string]bool {
+	inUse := make(map[string]bool)
+	for _, uses := range []map[presence.Use]bool{clients.Connected, clients.Missing} {
+		for use := range uses {
+			// librdkafka ignores a leader whose epoch is below the last one that it has seen, and a recreated topic starts at epoch 0.
+			remembersEpoch := use.Kind == presence.ProducingUnsequenced && hasChangedLeader(img.Topic(use.Name))
+			if use.Kind == presence.Consuming || use.Kind == presence.ProducingInSequence || remembersEpoch {
+				inUse[use.Name] = true
+			}
+		}
+	}
+	return inUse
+}
+
+func hasChangedLeader(t *metadata.Topic) bool {
+	return t != nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.LeaderEpoch > 0 })
 }
 
 func (r *reset) abortTransactions(ctx context.Context, adm client.Client) error {
@@ -177,16 +202,14 @@ func (r *reset) deleteGroups(ctx context.Context, adm client.Client) error {
 		return err
 	}
 	for _, g := range groups {
-		isRunning := false
-		for _, m := range g.Members {
-			if r.runningMembers[m.Client] {
-				isRunning = true
-				r.keepTopicsOf(m)
-			} else if err := removeMember(ctx, adm, g.Group, m); err != nil {
-				return fmt.Errorf("removing the member %s from the group %s: %w", m.Member, g.Group, err)
-			}
+		isInUse, err := r.removeAbsentMembers(ctx, adm, g)
+		if err != nil {
+			return err
 		}
-		if !isRunning {
+		if isInUse {
+			r.groupsInUse[g.Group] = true
+		}
+		if !r.groupsInUse[g.Group] {
 			unused = append(unused, g.Group)
 		}
 	}
@@ -196,6 +219,26 @@ func (r *reset) deleteGroups(ctx context.Context, adm client.Client) error {
 	const ifExists = true
 	_, rejected, err := client.DeleteGroups(ctx, adm, unused, ifExists)
 	return cmp.Or(err, rejected)
+}
+
+// removeAbsentMembers removes the members that are not connected, and reports whether any member may still be running. A missing
+// member that is still running can join again, because its group and its committed offsets are kept.
+func (r *reset) removeAbsentMembers(ctx context.Context, adm client.Client, g client.Group) (isInUse bool, _ error) {
+	for _, m := range g.Members {
+		membership := presence.Use{Kind: presence.Membership, Name: m.Member}
+		isConnected, isMissing := r.clients.Connected[membership], r.clients.Missing[membership]
+		if isConnected || isMissing {
+			isInUse = true
+			r.keepTopicsOf(m)
+		}
+		if isConnected {
+			continue
+		}
+		if err := removeMember(ctx, adm, g.Group, m); err != nil {
+			return false, fmt.Errorf("removing the member %s from the group %s: %w", m.Member, g.Group, err)
+		}
+	}
+	return isInUse, nil
 }
 
 func (r *reset) keepTopicsOf(m client.GroupMember) {
@@ -249,8 +292,8 @@ func removeMember(ctx context.Context, adm client.Client, group string, m client
 // isSystemTopic reports whether a topic holds the state of a coordinator or of the registry, which other steps reset.
 func isSystemTopic(name string) bool { return metadata.IsInternal(name) || name == registry.Topic }
 
-// deleteTopics deletes the topics that differ from the baseline, unless they are in use. It writes the metadata records itself, so
-// that delete.topic.enable does not apply.
+// deleteTopics deletes every topic, except for those that are in use and those for which isAtBaseline holds. It writes the metadata
+// records itself, so that delete.topic.enable does not apply.
 func (r *reset) deleteTopics(ctx context.Context, _ client.Client) error {
 	img, err := r.api.latestImage()
 	if err != nil {
@@ -295,7 +338,7 @@ func (r *reset) createTopics(ctx context.Context, adm client.Client) error {
 	for t := range base.Topics() {
 		if !isSystemTopic(t.Name) && !r.api.hasTopic(t.Name) {
 			names = append(names, t.Name)
-			req.Topics = append(req.Topics, describeTopic(base, t))
+			req.Topics = append(req.Topics, newTopicCreation(base, t))
 		}
 	}
 	if len(names) == 0 {
@@ -313,7 +356,7 @@ func (r *reset) createTopics(ctx context.Context, adm client.Client) error {
 	return r.api.awaitMetadata(ctx, names...)
 }
 
-func describeTopic(img *metadata.Image, t *metadata.Topic) kmsg.CreateTopicsRequestTopic {
+func newTopicCreation(img *metadata.Image, t *metadata.Topic) kmsg.CreateTopicsRequestTopic {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: -1, ReplicationFactor: -1}
 	for i, p := range t.Partitions {
 		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i)}
@@ -342,7 +385,8 @@ func (r *reset) emptyTopicsInUse(ctx context.Context, adm client.Client) error {
 		}
 		names = append(names, t.Name)
 		for partition := range int32(len(t.Partitions)) {
-			// The deletion fails until the records below the log's end are replicated, so none of them appears later.
+			// Deleting only up to the high watermark would leave the records that are not replicated yet. With the log's end,
+			// DeleteRecords fails until those are replicated, and the reset tries again.
 			end, err := r.api.findLogEnd(t, partition)
 			if err != nil {
 				return fmt.Errorf("%s: %w", client.PartitionName(t.Name, partition), err)
@@ -377,7 +421,43 @@ func (r *reset) restoreSchemas(ctx context.Context, adm client.Client) error {
 	if !r.api.hasTopic(registry.Topic) && wanted.IsZero() {
 		return nil
 	}
-	return ignoreNoRegistry(schemaregistry.ForCluster(adm).RestoreSnapshot(ctx, wanted))
+	configured, err := r.api.listConfiguredSubjects(ctx, adm)
+	if err != nil {
+		return err
+	}
+	// A running serializer does not register its schema a second time, so Produce would no longer find the topic's schema.
+	isInUse := func(subject string) bool { return r.topicsInUse[schemaregistry.TopicOf(subject)] }
+	return ignoreNoRegistry(schemaregistry.ForCluster(adm).RestoreSnapshot(ctx, wanted, configured, isInUse))
+}
+
+// listConfiguredSubjects returns the subjects that have their own compatibility level or mode. It reads the registry's topic, because
+// the registry's API does not list a subject that has no version.
+func (a *API) listConfiguredSubjects(ctx context.Context, adm client.Client) (subjects []string, _ error) {
+	t, err := a.lookupTopic(registry.Topic)
+	if err != nil {
+		return nil, nil // the registry was never used
+	}
+	var reader topicReader
+	if err := a.readTopic(ctx, adm, t, &reader); err != nil {
+		return nil, err
+	}
+	type recordKey struct {
+		Type    string `json:"keytype"`
+		Subject string `json:"subject"`
+	}
+	isSet := make(map[recordKey]bool)
+	for _, record := range reader.mergePartitions() {
+		var key recordKey
+		if json.Unmarshal(record.Key, &key) == nil && (key.Type == "CONFIG" || key.Type == "MODE") {
+			isSet[key] = len(record.Value) > 0
+		}
+	}
+	for key := range isSet {
+		if isSet[key] {
+			subjects = append(subjects, key.Subject)
+		}
+	}
+	return subjects, nil
 }
 
 // checkTopics fails if a client has caused a topic of the baseline to be created automatically, with other partitions, between the

@@ -9,8 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The functions in this file return the metadata records with which Reset changes the image current. Kafka's admin APIs could not do
-// the same: they cannot restore a user without the user's password, or a config that is sensitive.
+// The functions in this file return the metadata records with which Reset changes the latest image, which they call current.
+// Kafka's admin APIs could not do the same: they cannot restore a user without the user's password, or a sensitive config.
 
 // allowDeletion returns the records that let DeleteRecords empty the topics, whatever their cleanup.policy is.
 func allowDeletion(current *metadata.Image, topics []string) (records []metadata.Record) {
@@ -25,8 +25,8 @@ func allowDeletion(current *metadata.Image, topics []string) (records []metadata
 }
 
 // restoreConfigs returns the records that restore the configs of the baseline. A topic that is not part of the baseline gets the
-// configs that it had in the image before.
-func restoreConfigs(current, baseline, before *metadata.Image) (records []metadata.Record) {
+// configs that it had when the reset began, which beforeReset holds.
+func restoreConfigs(current, baseline, beforeReset *metadata.Image) (records []metadata.Record) {
 	resources := make(map[metadata.Resource]bool)
 	for _, img := range []*metadata.Image{current, baseline} {
 		for resource := range img.Configs() {
@@ -41,7 +41,7 @@ func restoreConfigs(current, baseline, before *metadata.Image) (records []metada
 		case isTopic && (current.Topic(resource.Name) == nil || isSystemTopic(resource.Name)):
 			continue
 		case isTopic && baseline.Topic(resource.Name) == nil:
-			source = before
+			source = beforeReset
 		}
 		records = append(records, changeConfigs(resource, current.Config(resource), source.Config(resource))...)
 	}

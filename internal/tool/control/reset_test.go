@@ -221,7 +221,7 @@ func TestResetRemovesWhatCrashedClientsLeftBehind(t *testing.T) {
 	}
 	for hasNoticed := false; !hasNoticed; { // each call pauses while a connection is open
 		running := f.presence.AwaitRunning(t.Context())
-		hasNoticed = len(running.Members) == 0 && len(running.Topics) == 0
+		hasNoticed = len(running.Connected) == 0
 	}
 	f.run(`
 		/reset
@@ -264,6 +264,73 @@ func TestIdleProducerKeepsItsTopicAcrossAKill(t *testing.T) {
 	})
 }
 
+func TestProducerKeepsATopicWhoseLeaderHasChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 3)
+		f.run(`
+			/apply topics: [{name: t}]
+			/move-leader {"topic": "t"}`)
+		f.produce(f.connect("admin", kgo.DisableIdempotentWrite()), 0)
+		f.run(`
+			/reset
+			/produce {"topic": "t"} => "offset":1`)
+	})
+}
+
+func TestMembersWithTheSameClientIDAreToldApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1)
+		f.run(`/apply topics: [{name: t}]`)
+		f.connect("admin", kgo.ConsumerGroup("running"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
+		_, crash := f.connectUntilCrash(kgo.ConsumerGroup("crashed"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
+		f.run(`
+			/wait/group {"group": "running"}
+			/wait/group {"group": "crashed"}`)
+		crash()
+		f.run(`/reset`)
+		if groups := f.listGroups(); !slices.Equal(groups, []string{"running"}) {
+			t.Errorf("got the groups %v", groups)
+		}
+	})
+}
+
+// The member may be idle instead of having ended, so it must be able to continue. It must also not hold up the next test's consumer.
+func TestMemberThatIsMissingAfterAKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1)
+		f.run(`/apply topics: [{name: t}]`)
+		_, crash := f.connectUntilCrash(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
+		f.run(`
+			/wait/group {"group": "g"}
+			/produce {"topic": "t"}
+			/brokers/1/kill`)
+		crash()
+		f.run(`
+			/reset
+			/wait/group {"group": "g", "members": 0, "timeout_ms": 100}
+			/produce {"topic": "t"} => "offset":1
+			/reset
+			/records {"topic": "t"} => !does not exist`)
+		if groups := f.listGroups(); len(groups) > 0 {
+			t.Errorf("the groups %v remain", groups)
+		}
+	})
+}
+
+func TestTopicInUseKeepsItsSchema(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1)
+		f.run(`
+			/apply {"topics": [{"name": "t"}], "schemas": [{"subject": "order", "type": "avro", "schema": ` + orderSchema + `}]}
+			/apply {"schemas": [{"subject": "t-value", "type": "avro", "schema": {"type": "array", "items": "Order"}, ` +
+			`"references": [{"name": "Order", "subject": "order", "version": 1}]}]}`)
+		f.produce(f.connect("admin"), 0)
+		f.run(`
+			/reset
+			/produce {"topic": "t", "value": [{"id": 1}]} => "value_schema_id":2`)
+	})
+}
+
 func TestResetRestoresSchemas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := start(t, 1)
@@ -298,6 +365,7 @@ func TestResetRestoresSchemas(t *testing.T) {
 			}
 			f.must(registry.Set(ctx, schemaregistry.Compatibility, "", "FULL", false))
 			f.must(registry.Set(ctx, schemaregistry.Mode, "order", "READONLY", false))
+			f.must(registry.Set(ctx, schemaregistry.Compatibility, "empty", "NONE", false))
 
 			f.run(`/reset`)
 			subjects, err := registry.Subjects(ctx)
@@ -307,7 +375,7 @@ func TestResetRestoresSchemas(t *testing.T) {
 			if !slices.Equal(subjects, []string{"kept"}) || len(versions) != 1 || versions[0].ID != kept.ID {
 				t.Fatalf("round %d: got the subjects %v and the versions %v", round, subjects, versions)
 			}
-			for subject, want := range map[string]string{"": "BACKWARD", "kept": "NONE"} {
+			for subject, want := range map[string]string{"": "BACKWARD", "kept": "NONE", "empty": "BACKWARD"} {
 				if got, err := registry.GetSetting(ctx, schemaregistry.Compatibility, subject); err != nil || got.Value != want {
 					t.Errorf("round %d: subject %q has the level %v, %v; want %s", round, subject, got, err, want)
 				}

@@ -27,6 +27,9 @@ func (s Selector) String() string {
 
 // Encoder converts JSON to the wire format of one schema. It is not safe for concurrent use.
 type Encoder struct {
+	// Messages holds the names of a Protobuf schema's top-level messages, in the order of their definitions.
+	Messages []string
+
 	header []byte
 	// appendPayload appends the encoding of compact JSON.
 	appendPayload func(dst, text []byte) ([]byte, error)
@@ -69,6 +72,9 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 		p := protobufEncoder{schema: parsed.Protobuf()}
 		if p.message, indexes, err = findMessage(p.schema, s.Message); err != nil {
 			return nil, err
+		}
+		for i := range p.schema.File.Messages().Len() {
+			e.Messages = append(e.Messages, string(p.schema.File.Messages().Get(i).FullName()))
 		}
 		e.appendPayload = p.appendPayload
 		e.sample = func(s *sampler) string { return s.sampleMessage(p.message) }

@@ -18,7 +18,7 @@ type Snapshot struct {
 	settings map[setting]string // a missing setting is Default
 }
 
-// storedVersion is a version of a subject. A version refers only to versions with lower IDs, because those had to exist first.
+// storedVersion is a version of a subject. Unless its ID was imported, it refers only to versions with lower IDs, which had to exist first.
 type storedVersion struct {
 	sr.SubjectSchema
 	IsDeleted bool `json:"deleted"`
@@ -26,6 +26,10 @@ type storedVersion struct {
 
 func (v storedVersion) isSameVersion(other storedVersion) bool {
 	return v.Subject == other.Subject && v.Version == other.Version && v.ID == other.ID
+}
+
+func (v storedVersion) isTargetOf(r sr.SchemaReference) bool {
+	return v.Subject == r.Subject && v.Version == r.Version
 }
 
 // setting names the compatibility level or the mode of a subject, or the global one if the subject is "".
@@ -40,42 +44,56 @@ const retiredPrefix = "_jocko-reset-"
 // IsZero reports whether s is the zero value.
 func (s Snapshot) IsZero() bool { return s.settings == nil }
 
-// TakeSnapshot returns the current state of a cluster's own registry.
-func (c *Client) TakeSnapshot(ctx context.Context) (Snapshot, error) {
+// TakeSnapshot returns the current state of a cluster's own registry. configured lists the subjects that have their own settings.
+func (c *Client) TakeSnapshot(ctx context.Context, configured []string) (Snapshot, error) {
 	versions, err := c.listStoredVersions(ctx)
 	if err != nil {
 		return Snapshot{}, err
 	}
-	versions = omitDeleted(versions)
-	settings, err := c.listSettings(ctx, versions)
-	return Snapshot{versions, settings}, err
+	settings, err := c.listSettings(ctx, configured)
+	return Snapshot{omitDeleted(versions), settings}, err
 }
 
-// RestoreSnapshot returns a cluster's own registry to an earlier state, in which the same versions have the same IDs.
+// RestoreSnapshot returns a cluster's own registry to an earlier state, in which the same versions have the same IDs. configured lists
+// the subjects that now have their own settings. A subject that the snapshot lacks keeps its versions if isInUse holds for it.
 //
-// A schema that is not part of the snapshot loses its subject, but can still be read by its ID. A serializer caches that ID, so a test
-// that shares the serializer with an earlier test would otherwise produce records that nobody can decode.
-func (c *Client) RestoreSnapshot(ctx context.Context, wanted Snapshot) error {
+// Any other schema that the snapshot lacks is retired: it loses its subject, but can still be read by its ID. A serializer caches that
+// ID, so a test that shares the serializer with an earlier test would otherwise produce records that nobody can decode.
+func (c *Client) RestoreSnapshot(ctx context.Context, snapshot Snapshot, configured []string, isInUse func(subject string) bool) error {
 	versions, err := c.listStoredVersions(ctx)
 	if err != nil {
 		return err
 	}
-	settings, err := c.listSettings(ctx, slices.Concat(versions, wanted.versions))
+	settings, err := c.listSettings(ctx, configured)
 	if err != nil {
 		return err
 	}
-	unwanted := subtractVersions(versions, wanted.versions)
-	missing := subtractVersions(wanted.versions, omitDeleted(versions))
-	if len(unwanted) == 0 && len(missing) == 0 && maps.Equal(settings, wanted.settings) {
+	wanted := slices.Concat(snapshot.versions, selectVersionsInUse(versions, snapshot.versions, isInUse))
+	unwanted, missing := subtractVersions(versions, wanted), subtractVersions(wanted, omitDeleted(versions))
+	if len(unwanted) == 0 && len(missing) == 0 && maps.Equal(settings, snapshot.settings) {
 		return nil
 	}
-	if err := c.beginImport(ctx, settings); err != nil {
+	if err := c.removeModes(ctx, settings); err != nil {
 		return err
 	}
-	if err := c.replaceVersions(ctx, unwanted, missing, planRetirement(unwanted, wanted.versions)); err != nil {
+	if err := c.replaceVersions(ctx, unwanted, missing, planRetirement(unwanted, wanted)); err != nil {
 		return describeError(err)
 	}
-	return c.restoreSettings(ctx, settings, wanted.settings)
+	return c.restoreSettings(ctx, settings, snapshot.settings)
+}
+
+// selectVersionsInUse returns the versions of the subjects that are in use and that the snapshot lacks, and all versions that these
+// refer to, directly or indirectly.
+func selectVersionsInUse(versions, snapshot []storedVersion, isInUse func(subject string) bool) (selected []storedVersion) {
+	var references []sr.SchemaReference
+	for _, v := range slices.Backward(omitDeleted(versions)) { // so that a version comes before those that it refers to
+		isNewSubject := !slices.ContainsFunc(snapshot, func(other storedVersion) bool { return other.Subject == v.Subject })
+		if isNewSubject && isInUse(v.Subject) || slices.ContainsFunc(references, v.isTargetOf) {
+			selected = append(selected, v)
+			references = append(references, v.References...)
+		}
+	}
+	return selected
 }
 
 // listStoredVersions returns all versions in the order of their IDs, except for those of retired schemas.
@@ -96,33 +114,35 @@ func subtractVersions(versions, others []storedVersion) []storedVersion {
 	return slices.DeleteFunc(slices.Clone(versions), func(v storedVersion) bool { return slices.ContainsFunc(others, v.isSameVersion) })
 }
 
-// planRetirement returns a version for each ID that only the unwanted versions have. The references of these new versions lead to each
-// other or to the kept versions, because the unwanted versions will no longer exist.
+// planRetirement returns the versions that keep the schemas of the unwanted versions readable: one version, in a subject of its own, for
+// each ID that no kept version has. If such a schema refers to an unwanted version, which is about to be deleted, then the reference
+// is redirected to the version that will have the same ID.
 func planRetirement(unwanted, kept []storedVersion) (retired []storedVersion) {
-	homes := make(map[int]storedVersion) // by ID, a version that will exist
+	futureVersions := make(map[int]storedVersion) // for each ID, a version that will have it
 	for _, v := range kept {
-		homes[v.ID] = v
+		futureVersions[v.ID] = v
 	}
 	for _, v := range unwanted {
-		if _, hasHome := homes[v.ID]; hasHome {
+		if _, isCovered := futureVersions[v.ID]; isCovered {
 			continue
 		}
 		v.Subject, v.Version = fmt.Sprint(retiredPrefix, v.ID), 1
 		v.References = slices.Clone(v.References)
 		for i, r := range v.References {
 			for _, target := range unwanted {
-				if target.Subject == r.Subject && target.Version == r.Version {
-					v.References[i].Subject, v.References[i].Version = homes[target.ID].Subject, homes[target.ID].Version
+				if target.isTargetOf(r) {
+					successor := futureVersions[target.ID]
+					v.References[i].Subject, v.References[i].Version = successor.Subject, successor.Version
 				}
 			}
 		}
-		homes[v.ID] = v
+		futureVersions[v.ID] = v
 		retired = append(retired, v)
 	}
 	return retired
 }
 
-// replaceVersions needs the mode IMPORT. It deletes a version before those that the version refers to, and adds it after them.
+// replaceVersions deletes a version before those that the version refers to, and adds it after them.
 func (c *Client) replaceVersions(ctx context.Context, unwanted, missing, retired []storedVersion) error {
 	for _, v := range slices.Backward(unwanted) {
 		_, err := c.Delete(ctx, Deletion{Subject: v.Subject, Version: v.Version, Permanent: true})
@@ -131,7 +151,7 @@ func (c *Client) replaceVersions(ctx context.Context, unwanted, missing, retired
 		}
 	}
 	for _, v := range slices.Concat(missing, retired) {
-		if _, err := c.api.RegisterSchema(ctx, v.Subject, v.Schema, v.ID, v.Version); err != nil {
+		if err := c.importVersion(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -143,17 +163,31 @@ func (c *Client) replaceVersions(ctx context.Context, unwanted, missing, retired
 	return nil
 }
 
-// beginImport puts every subject into the mode IMPORT, in which a registration chooses its ID and its version.
-func (c *Client) beginImport(ctx context.Context, current map[setting]string) error {
+// importVersion registers a version with its ID and its number. Only that subject is in the mode IMPORT meanwhile, because the mode
+// rejects the registrations of a running application.
+func (c *Client) importVersion(ctx context.Context, v storedVersion) error {
+	const force = true
+	if err := c.Set(ctx, Mode, v.Subject, modeImport, force); err != nil {
+		return err
+	}
+	if _, err := c.api.RegisterSchema(ctx, v.Subject, v.Schema, v.ID, v.Version); err != nil {
+		return err
+	}
+	return c.Set(ctx, Mode, v.Subject, Default, force)
+}
+
+// removeModes makes every subject writable.
+func (c *Client) removeModes(ctx context.Context, current map[setting]string) error {
 	const force = true
 	for s := range current {
-		if s.kind == Mode && s.subject != "" { // a subject's own mode takes precedence over the global one
-			if err := c.Set(ctx, Mode, s.subject, Default, force); err != nil {
-				return err
-			}
+		if s.kind != Mode {
+			continue
+		}
+		if err := c.Set(ctx, Mode, s.subject, Default, force); err != nil {
+			return err
 		}
 	}
-	return c.Set(ctx, Mode, "", modeImport, force)
+	return nil
 }
 
 // restoreSettings sets the modes last, because a read-only mode would reject a change of the compatibility level.
@@ -177,14 +211,10 @@ func (c *Client) restoreSettings(ctx context.Context, earlier, wanted map[settin
 	return nil
 }
 
-// listSettings returns the global settings, and those of the subjects of versions.
-func (c *Client) listSettings(ctx context.Context, versions []storedVersion) (map[setting]string, error) {
-	subjects := map[string]bool{"": true}
-	for _, v := range versions {
-		subjects[v.Subject] = true
-	}
+// listSettings returns the global settings, and those of the subjects.
+func (c *Client) listSettings(ctx context.Context, subjects []string) (map[setting]string, error) {
 	settings := make(map[setting]string)
-	for subject := range subjects {
+	for _, subject := range append([]string{""}, subjects...) {
 		for _, kind := range []*Setting{Compatibility, Mode} {
 			value, err := c.request(ctx, http.MethodGet, kind, subject, nil)
 			if err != nil && !isNotOverridden(err) {

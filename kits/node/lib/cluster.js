@@ -92,7 +92,8 @@ class Cluster {
   }
 
   async records(topic, options) {
-    const { records } = await this.#process.call("POST", "/records", { topic, ...toFields(options) });
+    const fields = typeof options === "number" ? { count: options } : toFields(options);
+    const { records } = await this.#process.call("POST", "/records", { topic, ...fields });
     return records.map(parseRecord);
   }
 

@@ -68,9 +68,13 @@ export class Cluster {
   produce(topic: string, record: NewRecord | string | Uint8Array, options?: WaitOptions): Promise<JockoRecord>;
   /**
    * Waits until the topic has at least `count` committed records, by default 0, and returns all of its records. The records
-   * of a partition are in the order of their offsets, and the partitions are merged by timestamp.
+   * of a partition are in the order of their offsets, and the partitions are merged by timestamp. A number stands for
+   * `{ count }`.
    */
-  records<Value = any, Key = any>(topic: string, options?: WaitOptions & { count?: number }): Promise<JockoRecord<Value, Key>[]>;
+  records<Value = any, Key = any>(
+    topic: string,
+    options?: number | (WaitOptions & { count?: number }),
+  ): Promise<JockoRecord<Value, Key>[]>;
   /**
    * Returns the cluster to its baseline, which is its state at the start unless `setBaseline` was called. It removes all
    * records, groups and fault rules, makes all brokers available, and restores the topics, configs, schemas, users, ACLs and

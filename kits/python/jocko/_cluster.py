@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from ._aio import AsyncBroker, AsyncCluster, AsyncFault
 from ._process import RETAINED_LINES, JockoError, Process
-from ._record import Record, format_data, format_headers, parse_record
+from ._record import Headers, Record, format_data, format_headers, parse_record
 
 Config = Mapping[str, str | int | float | bool]
 
@@ -112,7 +112,7 @@ class Cluster:
         value: object,
         *,
         key: object = None,
-        headers: Mapping[str, str | bytes | None] | None = None,
+        headers: Headers | None = None,
         partition: int | None = None,
         timestamp: int | None = None,
         timeout: float = 30,
@@ -122,6 +122,7 @@ class Cluster:
         :param value: None is null, and bytes are stored unchanged. Anything else is encoded with the latest schema of
             the subject TOPIC-value. If that subject does not exist, a str is stored as text, and other types as JSON.
         :param key: like ``value``, with the subject TOPIC-key
+        :param headers: a dict, or a list of pairs in which a name may repeat
         :param partition: by default, the partition that the Java client chooses for the key, or 0 without a key
         :param timestamp: in milliseconds since 1970. The default is the current time.
         """

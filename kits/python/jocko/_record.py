@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
+
+Headers = Mapping[str, str | bytes | None] | Sequence[tuple[str, str | bytes | None]]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,12 +40,16 @@ class Record:
 def format_data(name: str, data: object) -> dict[str, object]:
     if isinstance(data, (bytes, bytearray, memoryview)):
         return {f"{name}_base64": base64.b64encode(data).decode()}
+    try:
+        json.dumps(data, allow_nan=False)
+    except TypeError as error:
+        raise TypeError(f"the {name} must be bytes, or consist of the types of JSON: {error}") from None
     return {name: data}
 
 
-def format_headers(headers: Mapping[str, str | bytes | None] | None) -> list[dict[str, object]]:
-    # dict also accepts the list of pairs that Kafka clients use.
-    return [{"key": name} | format_data("value", value) for name, value in dict(headers or {}).items()]
+def format_headers(headers: Headers | None) -> list[dict[str, object]]:
+    pairs = headers.items() if isinstance(headers, Mapping) else headers or ()
+    return [{"key": name} | format_data("value", value) for name, value in pairs]
 
 
 def parse_record(fields: dict[str, Any]) -> Record:

@@ -44,7 +44,7 @@ test("records", async ({ jocko }) => {
   expect(stored).toMatchObject({ partition: 1, offset: 0, timestamp: 5, key: binary, value: '{"id":1}', headers });
   expect(await jocko.records("orders")).toEqual([stored]);
 
-  const waiting = jocko.records("orders", { count: 3 });
+  const waiting = jocko.records("orders", 3);
   await jocko.produce("orders", "");
   await jocko.produce("orders", {});
   expect((await waiting).map((record) => record.value)).toEqual(['{"id":1}', "", null]);

@@ -19,6 +19,7 @@ public final class JockoCluster implements AutoCloseable {
 
     final Control control;
     private final List<Broker> brokers = new ArrayList<>();
+    private boolean hasApplicationStarted;
 
     private JockoCluster(Control control) {
         this.control = control;
@@ -210,6 +211,14 @@ public final class JockoCluster implements AutoCloseable {
     @Override
     public String toString() {
         return "Jocko at " + bootstrapServers() + ", console at " + consoleUrl();
+    }
+
+    /** On its first call, extends the baseline by what the application has set up, such as the topics of its NewTopic beans. */
+    synchronized void noteApplicationStarted() {
+        if (!hasApplicationStarted) {
+            setBaseline();
+            hasApplicationStarted = true;
+        }
     }
 
     private void declareTopics(List<Map<String, ?>> topics) {

@@ -7,7 +7,6 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.context.ConfigurableApplicationContext;
-import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.test.context.ContextConfigurationAttributes;
 import org.springframework.test.context.ContextCustomizer;
@@ -30,7 +29,9 @@ final class SpringSupport implements ContextCustomizerFactory {
     }
 
     static JockoCluster findCluster(ExtensionContext context) {
-        return SpringExtension.getApplicationContext(context).getBean(BEAN, JockoCluster.class);
+        JockoCluster cluster = SpringExtension.getApplicationContext(context).getBean(BEAN, JockoCluster.class);
+        cluster.noteApplicationStarted();
+        return cluster;
     }
 
     static boolean autowires(ParameterContext parameter, ExtensionContext context) {
@@ -57,12 +58,6 @@ final class SpringSupport implements ContextCustomizerFactory {
             properties.put("jocko.schema-registry-url", cluster.schemaRegistryUrl());
             properties.put("jocko.ca-file", Objects.toString(cluster.caFile(), null));
             context.getEnvironment().getPropertySources().addFirst(new MapPropertySource(BEAN, properties));
-            // A reset must keep what the application has set up during its start, such as the topics of its NewTopic beans.
-            context.addApplicationListener(event -> {
-                if (event instanceof ContextRefreshedEvent && event.getSource() == context) {
-                    cluster.setBaseline();
-                }
-            });
         }
 
         private JockoCluster findOrStart(ConfigurableApplicationContext context, MergedContextConfiguration config) {

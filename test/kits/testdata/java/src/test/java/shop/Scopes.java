@@ -8,6 +8,7 @@ import jocko.test.*;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.junit.jupiter.api.*;
 import org.springframework.beans.factory.annotation.*;
+import org.springframework.boot.ApplicationRunner;
 import org.springframework.boot.test.context.*;
 import org.springframework.context.annotation.Bean;
 import org.springframework.kafka.core.KafkaTemplate;
@@ -95,12 +96,18 @@ class ScopeSpringReset {
         NewTopic refunds() {
             return new NewTopic("refunds", 3, (short) 1);
         }
+
+        @Bean
+        ApplicationRunner audit(JockoCluster jocko) {
+            return arguments -> jocko.createTopic("audit");
+        }
     }
 
     @RepeatedTest(4)
     void keepsTheApplicationRunning(JockoCluster jocko, RepetitionInfo repetition) {
         jocko.reset();
         jocko.leader("refunds", 2);
+        jocko.leader("audit", 0);
         String item = "item " + repetition.getCurrentRepetition();
         jocko.produce(NewRecord.to("orders").value(item).partition(1));
         jocko.waitForZeroLag("billing", "orders");
