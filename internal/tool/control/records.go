@@ -148,6 +148,9 @@ func (a *API) encode(ctx context.Context, adm client.Client, subject string, dat
 	case encoders == nil && isText:
 		return append([]byte{}, text...), nil
 	case encoders == nil:
+		if a.hasTopic(registry.Topic) { // the test uses schemas, so plain JSON may be a surprise
+			a.opt.Logger.Info("data is stored as plain JSON, because its subject does not exist", "subject", subject)
+		}
 		return asJSON, nil
 	}
 	encoded, err := encodeWithFirstMatch(encoders, asJSON)
