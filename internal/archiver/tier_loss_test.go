@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -48,6 +49,12 @@ func (s *site) commit(cl *kgo.Client, topic, records string) {
 	time.Sleep(100 * time.Millisecond) // The marker gets the next offset.
 }
 
+// abort returns when the marker is written. The broker responds before that, so the next record could take the marker's offset.
+func (s *site) abort(cl *kgo.Client) {
+	check(cl.EndTransaction(s.t.Context(), kgo.TryAbort))
+	synctest.Wait()
+}
+
 // The marker that aborted the transaction is lost with the log, and the same producer then commits another one.
 func TestLostOutcomeIsTheSameForEveryReader(t *testing.T) {
 	withSite(t, 3, func(s *site) {
@@ -58,7 +65,7 @@ func TestLostOutcomeIsTheSameForEveryReader(t *testing.T) {
 		s.connect()
 		producer := s.beginTransaction("t", "aborted")
 		s.checkpoint()
-		check(producer.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(producer)
 		time.Sleep(100 * time.Millisecond)
 		leader.Kill()
 		stale.Start()
@@ -92,7 +99,7 @@ func TestMissingObjectsAreUploadedAgain(t *testing.T) {
 			s.createTiered("t", keepsLocal)
 			aborted := s.beginTransaction("t", "aborted")
 			s.upload("t", "a", "b")
-			check(aborted.EndTransaction(s.t.Context(), kgo.TryAbort))
+			s.abort(aborted)
 			s.upload("t", "c", "d")
 			objects := s.listObjects()
 			for _, i := range lost {
@@ -153,10 +160,10 @@ func TestAcceptedLossKeepsTheOtherRecords(t *testing.T) {
 		// The marker of the first transaction is lost, and the second transaction spans the loss.
 		ended, spanning := s.beginTransaction("t", "undecided"), s.beginTransaction("t", "aborted")
 		s.upload("t", "a")
-		check(ended.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(ended)
 		s.upload("t", "lost lost")
 		s.send(spanning, "t", "aborted")
-		check(spanning.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(spanning)
 		s.commit(ended, "t", "b")
 		s.commit(spanning, "t", "c")
 		s.checkpoint()
@@ -220,7 +227,7 @@ func TestAcceptedLossDecidesOnlyTheTransactionsThatEndedInIt(t *testing.T) {
 		s.createTiered("t", keepsLocal)
 		spanning, ended := s.beginTransaction("t", "debit"), s.beginTransaction("t", "aborted")
 		s.checkpoint()
-		check(ended.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(ended)
 		s.checkpoint()
 		s.send(spanning, "t", "credit")
 		check(spanning.EndTransaction(s.t.Context(), kgo.TryCommit))
@@ -248,7 +255,7 @@ func TestOriginalCanPrecedeAPartialReplacement(t *testing.T) {
 			s.produce("t", "b")
 		})
 		s.checkpoint()
-		check(spanning.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(spanning)
 		time.Sleep(time.Second)
 		s.upload("t", "c")
 		s.configure("t", "local.retention.ms", "240000")

@@ -346,7 +346,7 @@ func TestUncleanLeaderContinuesAfterTheBucket(t *testing.T) {
 		s.produce("t", "c") // Offset 3 is the marker that aborts the open transaction.
 		s.expect(s.read("t"), "[0:a 1:b 4:c]")
 		leader.Start()
-		check(open.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(open)
 		s.connect()
 		s.checkpoint()
 		time.Sleep(3 * interval)
@@ -519,7 +519,7 @@ func TestShareGroupReadsEvictedRecords(t *testing.T) {
 		s.createTiered("t")
 		aborted := s.beginTransaction("t", "aborted")
 		s.produce("t", "a")
-		check(aborted.EndTransaction(s.t.Context(), kgo.TryAbort))
+		s.abort(aborted)
 		s.spill("t", "b")
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
