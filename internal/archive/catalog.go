@@ -73,7 +73,8 @@ func ChooseBackup(backups []*Backup, id string) (*Backup, error) {
 
 // NewAmbiguousError returns the error that tells the operator to choose among several backups.
 func NewAmbiguousError(backups []*Backup) error {
-	return fmt.Errorf("this URL has the backups of several clusters, or of one cluster before and after a reset; choose with --backup: %s", describeChoices(backups))
+	return fmt.Errorf("this URL has several backups, from different clusters or from before and after "+
+		"`jocko backup reset`; choose one with --backup: %s", describeChoices(backups))
 }
 
 func describeChoices(backups []*Backup) string {

@@ -25,7 +25,7 @@ func (a *Archiver) acceptLoss(ctx context.Context, names []string, isDryRun bool
 		case t == nil:
 			return nil, protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Topic %s does not exist.", name))
 		case !img.HasTier(t.ID):
-			return nil, fmt.Errorf("topic %s is not tiered, so the backup uploads whatever the bucket has lost of it again", name)
+			return nil, fmt.Errorf("topic %s is not tiered, so there is no loss to accept: the brokers upload its missing objects again from their disks", name)
 		}
 		ids = append(ids, listPartitions(t)...)
 	}
@@ -107,8 +107,9 @@ func (a *Archiver) fillWithGap(ctx context.Context, s survey, hole archive.Hole,
 		return nil, err
 	}
 	if int64(len(undecided)) > hole.End-hole.First { // This needs a partial repair after the hole, which does not know the older transactions.
-		return nil, fmt.Errorf("the outcomes of %d transactions are unknown, and the range has too few offsets to abort them; "+
-			"put the object back, or delete all records before offset %d with `jocko records trim`", len(undecided), hole.End)
+		return nil, fmt.Errorf("cannot skip these offsets, because %d transactions would have to be aborted, "+
+			"and the missing range has too few offsets for their abort markers; put the missing object back, "+
+			"or delete all records before offset %d with `jocko records trim`", len(undecided), hole.End)
 	}
 	if !isDryRun {
 		_, err = archive.WriteGap(ctx, s.store, s.id, position, undecided, hole.End, cmp.Or(hole.LastObject, a.newNonce()))

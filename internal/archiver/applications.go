@@ -26,7 +26,7 @@ func (p *plan) planApplications(ctx context.Context) {
 	}
 	shards, missing := lag.RequestGroups(ctx, p.img, p.archiver.Nodes, protocol.ListGroupOffsetsRequest{})
 	if missing > 0 {
-		p.note("a group coordinator is unavailable, so further groups may be running: stop all consumers of these topics first")
+		p.note("a group coordinator is unavailable, so the list of running groups may be incomplete: stop all consumers of these topics before the restore")
 	}
 	groups := slices.Concat(slices.Collect(maps.Values(shards))...)
 	p.response.RunningGroups = listRunningGroups(groups, targets)
@@ -47,7 +47,8 @@ func (p *plan) noteRewoundInputs(targets []*target) {
 		for id := range t.version.Topic.Groups {
 			hasChangelog := slices.ContainsFunc(remaining, func(name string) bool { return strings.HasPrefix(name, id+"-") })
 			if hasChangelog && !t.IsFinal {
-				p.notes.Add("application "+id, "the Kafka Streams application's state is from after the checkpoint, so it would process records twice: "+
+				p.notes.Add("application "+id, "this Kafka Streams application's state is newer than the checkpoint, "+
+					"so the application would process records twice: "+
 					"restore its changelog, repartition and output topics from the same checkpoint, or reset the application")
 			}
 		}

@@ -134,7 +134,7 @@ var retryPolicy = timing.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Sec
 var (
 	// errOtherLeaderEpoch is why the controller commits nothing from a deposed leader. The current leader continues from the position
 	// that was committed before its election, so a later commit by the deposed leader would fork the chain.
-	errOtherLeaderEpoch = errors.New("the partition has another leader epoch by now")
+	errOtherLeaderEpoch = errors.New("the partition's leader epoch has changed")
 	errMetadataBehind   = protocol.Reject(protocol.ErrRequestTimedOut, "the node has not received the latest metadata in time; the request is repeated")
 )
 

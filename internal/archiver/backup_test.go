@@ -235,7 +235,7 @@ func TestMissingObjectIsUploadedAgain(t *testing.T) {
 
 func TestBackupStopsUnlessItIsThisClusters(t *testing.T) {
 	for cause, interfere := range map[string]func(*site){
-		"lacks this cluster's backup": func(s *site) { check(os.RemoveAll(filepath.Join(s.dir, "checkpoints"))) },
+		"does not contain this cluster's backup": func(s *site) { check(os.RemoveAll(filepath.Join(s.dir, "checkpoints"))) },
 		"another cluster is writing": func(s *site) {
 			theirs := archive.Name{Backup: s.status().BackupId, Number: s.status().Checkpoint, Time: time.Now().UTC(), Nonce: 2}
 			check(os.WriteFile(filepath.Join(s.dir, theirs.Key()), nil, 0o600))

@@ -74,7 +74,8 @@ func (a *Archiver) change(ctx context.Context, req *request, isDryRun bool) (*re
 		}
 		return a.checkpointNow(ctx)
 	}
-	return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "The controller runs a release that does not know this action.")
+	return nil, protocol.Reject(protocol.ErrUnsupportedVersion,
+		"The active controller runs a version of Jocko that does not support this backup command. Upgrade every node.")
 }
 
 // completingWith returns the context for the commit that completes a request. If the controller fails after that commit,

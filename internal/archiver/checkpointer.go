@@ -275,7 +275,7 @@ func (c *checkpointer) readPrevious(ctx context.Context, r *round) (*archive.Che
 		return nil, err
 	}
 	if len(listed) == 0 {
-		return nil, bucket.SettingsError{Err: fmt.Errorf("%s lacks this cluster's backup %s, so nothing is uploaded. "+
+		return nil, bucket.SettingsError{Err: fmt.Errorf("%s does not contain this cluster's backup %s, so nothing is uploaded. "+
 			"Correct the URL, or mount the directory. If the backup is lost, %s", a.URL, r.backup.Id, resetAdvice)}
 	}
 	a.Logger.Warn("newest checkpoint of the backup is missing or corrupt; the next one replaces it", "checkpoint", r.backup.WrittenNumber)

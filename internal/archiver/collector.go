@@ -151,7 +151,8 @@ func (c *collector) expireCheckpoints(ctx context.Context, store bucket.Store, n
 	// The names do not show which of two checkpoints with one number is this cluster's, and the other one would select the wrong garbage.
 	oldest := listed[firstKept]
 	if slices.ContainsFunc(listed, func(n archive.Name) bool { return n.Number == oldest.Number && n.Key() != oldest.Key() }) {
-		return archive.Name{}, fmt.Errorf("two clusters, one cloned from the other, have each written a checkpoint %d; nothing is deleted until both have expired",
+		return archive.Name{}, fmt.Errorf("two clusters, one cloned from the other, "+
+			"have each written a checkpoint with the number %d; nothing is deleted until both checkpoints have expired",
 			oldest.Number)
 	}
 	expired := slices.DeleteFunc(withFinals, func(n archive.Name) bool { return n.Number >= oldest.Number })

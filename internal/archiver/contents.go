@@ -60,9 +60,9 @@ func (r *round) listOffsets() groupOffsets {
 
 // These are the reasons for which a topic is inexact although the cut is exact. See archive.Topic.Inexact.
 const (
-	flawLate       = "a partition was unavailable or its upload was behind, so it may lack the last records before the checkpoint"
-	flawLacksStart = "records were deleted between the checkpoint's time and their upload, so a group may miss them"
-	flawMirrored   = "it belongs to a mirror, whose partitions and group offsets follow the source independently of each other"
+	flawLate       = "a partition was unavailable or its upload was behind, so the topic may lack the last records before the checkpoint"
+	flawLacksStart = "records were deleted after the checkpoint's time but before they were uploaded, so a restored group may miss those records"
+	flawMirrored   = "the topic belongs to a mirror, which copies each partition and the group offsets separately, so they may be from different moments"
 )
 
 // addTopics adds the topics of the cut to the checkpoint.
@@ -141,7 +141,7 @@ func (r *round) choosePosition(id partitionID) (p archive.Partition, lacksStart 
 	case p.Excess > 0 && result.compactedTo > at.Stable:
 		// Suppose that the cut ends at 20, and that offset 25 has replaced the value at offset 10. The chain then lacks offset 10, and a
 		// restore omits offset 25, so the key would be lost.
-		return archive.Partition{Chain: before}, false, "records were compacted during the checkpoint, before their upload"
+		return archive.Partition{Chain: before}, false, "compaction removed records of the checkpoint before they were uploaded"
 	case !result.isComplete && findPartition(r.archiver.Store.Image(), id) == nil:
 		problem = "the topic was deleted during the checkpoint"
 	case !result.isComplete:

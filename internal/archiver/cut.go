@@ -28,12 +28,13 @@ const (
 
 // These are the reasons for which a cut is inexact. A checkpoint stores them in archive.Topic.Inexact, and a restore shows them.
 const (
-	flawNewLeader        = "a partition was created or got a new leader while its position was being read"
-	flawUnfinishedCommit = "a committed transaction still lacked a marker, so that transaction may be restored in part"
+	flawNewLeader        = "a partition was created or got a new leader during the checkpoint, so its records may be from a different moment than the rest"
+	flawUnfinishedCommit = "a committed transaction still lacked a commit marker in some partition, so that transaction may be restored in part"
 	flawNoCoordinator    = "a transaction coordinator was unavailable, so a transaction may be restored in part"
-	flawInterruptedHold  = "the brokers were too slow to read all positions between two commits, so a transaction may be restored in part"
-	flawOpenAtDeletion   = "a transaction was still open at its deletion; a restore aborts that transaction, which may have committed in other topics"
-	flawNoGroupOffsets   = "a group coordinator was unavailable, so the offsets of some groups are older, or missing"
+	flawInterruptedHold  = "the brokers were too slow to report their offsets while transaction commits were paused, so a transaction may be restored in part"
+	flawOpenAtDeletion   = "a transaction was still open when the topic was deleted; " +
+		"a restore aborts that transaction, although it may have committed in other topics"
+	flawNoGroupOffsets = "a group coordinator was unavailable, so the offsets of some groups are older than the checkpoint, or missing"
 )
 
 // A cut has the positions of all partitions and groups at one moment (decision 0082). Reading it takes a few round trips to the
@@ -219,7 +220,7 @@ func (c *cut) readPositions(ctx context.Context, byLeader map[metadata.BrokerID]
 			defer c.mu.Unlock()
 			for i, id := range ids {
 				if err != nil {
-					c.problems[id] = fmt.Sprintf("broker %d did not report its position: %v", leader, err)
+					c.problems[id] = fmt.Sprintf("broker %d did not report the partition's offsets: %v", leader, err)
 				} else {
 					c.addReadingLocked(leader, id, resp.Message.(*protocol.ReadPositionsResponse).Partitions[i])
 				}
@@ -291,7 +292,8 @@ func (c *cut) checkLeaders() {
 			_, isRead := c.readings[id]
 			switch {
 			case c.problems[id] != "":
-				c.topicFlaws[t.Name] = fmt.Sprintf("the position of partition %d was unavailable, so its records may be from another moment", id.Partition)
+				c.topicFlaws[t.Name] = fmt.Sprintf("the offsets of partition %d could not be read, "+
+					"so its records may be from a different moment than the rest", id.Partition)
 			case !isRead, !c.hasKeptLeader(id):
 				c.topicFlaws[t.Name] = flawNewLeader
 			}

@@ -45,7 +45,7 @@ func (a *Archiver) list(ctx context.Context) (*result, error) {
 	deleted := slices.DeleteFunc(own.ListSources(newest), func(s archive.Source) bool { return img.TopicByID(s.TopicID()) != nil })
 	if len(deleted) > maxListedDeletions {
 		deleted = deleted[:maxListedDeletions]
-		res.Notes = append(res.Notes, "the backup has further deleted topics, which `jocko backup list` shows")
+		res.Notes = append(res.Notes, "the backup has more deleted topics than are listed here; `jocko backup list` shows all of them")
 	}
 	own.Prefetch(ctx, deleted)
 	for _, s := range deleted {
@@ -84,6 +84,6 @@ func describeMissingFinal(v archive.TopicVersion) string {
 	if v.Checkpoint.Name.IsFinal() {
 		return ""
 	}
-	return "it was excluded from the backup, or was deleted while its last records could not be uploaded, so it may lack records from " +
+	return "the topic was excluded from the backup, or was deleted while its last records could not be uploaded, so it may lack records from " +
 		formatTime(v.Checkpoint.CutMs) + " on"
 }

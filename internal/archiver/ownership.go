@@ -33,8 +33,9 @@ func isForeign(b *protocol.BackupRecord, n archive.Name) bool {
 func checkOnlyWriter(b *protocol.BackupRecord, listed []archive.Name) error {
 	for _, n := range listed {
 		if isForeign(b, n) {
-			return newStopError(fmt.Sprintf("another cluster is writing to backup %s (checkpoint %d at %s); one of the two was cloned from "+
-				"the other, or this cluster was recovered from older metadata", b.Id, n.Number, formatTime(n.Time.UnixMilli())))
+			return newStopError(fmt.Sprintf("another cluster is writing to backup %s (checkpoint %d at %s); "+
+				"one of the two clusters was cloned from the other, or this cluster was recovered from older metadata",
+				b.Id, n.Number, formatTime(n.Time.UnixMilli())))
 		}
 	}
 	return nil

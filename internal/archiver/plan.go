@@ -87,10 +87,10 @@ type target struct {
 // execution fails halfway, restore returns the plan's result together with the error, and the request can be repeated.
 func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*result, error) {
 	if req.NewName != "" && len(req.Topics) != 1 {
-		return nil, errors.New("a new name needs exactly one topic")
+		return nil, errors.New("a restore under a new name (--as) requires exactly one topic")
 	}
 	if req.Replace && len(req.Topics) == 0 {
-		return nil, errors.New("only named topics can be replaced")
+		return nil, errors.New("a restore can replace only the topics that you name: use --replace with --topic")
 	}
 	store, err := a.openRestoreBucket(req.Url)
 	if err != nil {
@@ -162,7 +162,7 @@ func (p *plan) add(v archive.TopicVersion) {
 	t.mayReplace = p.req.Replace && t.local != nil && p.findReplacementObstacle(t) == ""
 	replacesSchemas := name == registry.Topic && v.Topic.Name != registry.Topic
 	if metadata.IsInternal(name) || replacesSchemas {
-		p.blockers.Add(name, "the brokers own that topic: choose another name with --as")
+		p.blockers.Add(name, "that name is reserved for an internal topic: choose another name with --as")
 	}
 	p.chooseConfigs(t)
 	p.chooseTiering(t)
@@ -176,9 +176,9 @@ func (p *plan) add(v archive.TopicVersion) {
 	switch t.CompleteMs {
 	case v.Checkpoint.CutMs: // The topic is complete.
 	case 0:
-		t.Inexact = "its first upload had not finished, so it may lack records of any age"
+		t.Inexact = "the topic's first upload had not finished, so the topic may lack records of any age"
 	default:
-		t.Inexact = "a partition was unavailable or its upload was behind, so it may lack records from " + formatTime(t.CompleteMs) + " on"
+		t.Inexact = "a partition was unavailable or its upload was behind, so the topic may lack records from " + formatTime(t.CompleteMs) + " on"
 	}
 
 	// An operator who names a deleted topic without --at expects all of its records.
@@ -238,14 +238,15 @@ func (p *plan) chooseConfigs(t *target) {
 func (p *plan) chooseTiering(t *target) {
 	if config.RemoteStorageEnable.In(t.configs) && p.archiver.URL == "" {
 		delete(t.configs, config.RemoteStorageEnable.Name)
-		p.notes.Add(t.Name, "the topic was tiered, but this cluster has no "+config.RemoteStorageURL.Name+", so all of its records go to the disks")
+		p.notes.Add(t.Name, "the topic was tiered, but this cluster has no "+config.RemoteStorageURL.Name+
+			", so all of the topic's records are restored to the brokers' disks")
 	}
 	configs := config.Inherited{Overrides: t.configs, Broker: p.archiver.Config(p.img)}
 	t.isTiered = config.WantsTier(configs)
 	if !t.isTiered {
 		return
 	}
-	p.notes.Add(t.Name, "the topic is tiered, so it is uploaded again, and need not fit on the disks")
+	p.notes.Add(t.Name, "the topic is tiered, so its restored records are uploaded to this cluster's bucket, and need not all fit on the disks")
 	if config.RemoteLogCopyDisable.In(configs) {
 		delete(t.configs, config.RemoteLogCopyDisable.Name)
 		p.notes.Add(t.Name, config.RemoteLogCopyDisable.Name+" is not restored")
@@ -276,7 +277,7 @@ func (p *plan) chooseReplicas(t *target) {
 		t.replicas = t.local.Partitions[0].EstablishedReplicas()
 	}
 	if t.replicas < original {
-		p.notes.Add(t.Name, fmt.Sprintf("the replication factor is %d instead of %d", t.replicas, original))
+		p.notes.Add(t.Name, fmt.Sprintf("the topic is restored with replication factor %d instead of its original %d", t.replicas, original))
 	}
 }
 
@@ -291,7 +292,7 @@ func (p *plan) checkExisting(ctx context.Context) {
 	isTaken := make(map[string]bool)
 	for _, t := range p.targets {
 		if isTaken[t.Name] {
-			p.blockers.Add(t.Name, "several of the selected topics have that name: restore each with --as")
+			p.blockers.Add(t.Name, "several of the selected topics have this name: restore them one at a time, each with its own --as NAME")
 		}
 		isTaken[t.Name] = true
 		if t.local != nil && !p.resume(t) {
@@ -305,7 +306,7 @@ func (p *plan) checkExisting(ctx context.Context) {
 		case t.mayReplace:
 			p.planReplacement(in, t)
 		case obstacle == "":
-			p.notes.Add(t.Name, "the existing topic never had a record, and is filled")
+			p.notes.Add(t.Name, "the existing topic has never had a record, so the records are restored into it")
 		case p.req.SkipExisting:
 			t.State = stateSkipped
 			t.Retention = nil
@@ -337,7 +338,8 @@ func (p *plan) resume(t *target) bool {
 		if p.hasPointInTime() || expectsNewerCopy {
 			return false
 		}
-		p.notes.Add(t.Name, fmt.Sprintf("an earlier command chose checkpoint %d, so the topic lacks later records", earlier.Checkpoint))
+		p.notes.Add(t.Name, fmt.Sprintf("an earlier `jocko backup restore` of this topic chose checkpoint %d, "+
+			"so the topic lacks the records after that checkpoint", earlier.Checkpoint))
 		t.Checkpoint = earlier.Checkpoint
 	}
 
@@ -345,7 +347,7 @@ func (p *plan) resume(t *target) bool {
 		t.State = stateResumed
 	} else {
 		t.State = stateRestored
-		p.notes.Add(t.Name, "an earlier command has restored the topic, so nothing changes; --as makes another copy")
+		p.notes.Add(t.Name, "an earlier command has already restored the topic, so nothing changes; to restore another copy, add --as NAME")
 	}
 	return true
 }
@@ -382,15 +384,17 @@ func findObstacle(in *inspection, t *target) string {
 	case in.img.MirroredTopic(local.ID) != nil:
 		return "the topic exists, and belongs to a mirror: restore under another name with --as, or use --skip-existing"
 	case in.checkInspected(local) != nil:
-		return fmt.Sprintf("the topic exists, and may have records (%v): run the command again when `jocko cluster health` is clear, or use --as",
+		return fmt.Sprintf("the topic exists, and may have records (%v): run the command again when "+
+			"`jocko cluster health` reports no problem, or restore under another name with --as",
 			in.checkInspected(local))
 	case !in.all(local.ID, isUnused) && t.Name == registry.Topic:
-		return "this cluster has schemas, whose IDs may differ from those in the restored records: restore into a cluster " +
-			"without any (start it without apply.file) or, if they are the same, use --skip-existing"
+		return "this cluster already has schemas, whose IDs may differ from the schema IDs in the restored records: " +
+			"restore into a cluster without schemas (start it without apply.file) or, " +
+			"if this cluster has the same schemas and IDs as the backup, use --skip-existing"
 	case !in.all(local.ID, isUnused):
 		return "the topic exists, and has been written to" + advice
 	case len(local.Partitions) > int(t.PartitionCount):
-		return "the topic exists, and has more partitions" + advice
+		return "the topic exists, and has more partitions than the topic in the backup" + advice
 	}
 	return ""
 }
@@ -411,7 +415,7 @@ func (p *plan) checkAccepted(ctx context.Context) error {
 			}
 			reason := "this cluster rejects the topic: " + protocol.Detail(err)
 			if len(t.Retention) > 0 && strings.Contains(reason, "retention") {
-				reason += " (a restore lifts the retention limits, unless it has --original-retention)"
+				reason += " (a restore makes the retention unlimited, unless you add --original-retention)"
 			}
 			p.blockers.Add(t.Name, reason)
 			return nil
@@ -433,13 +437,13 @@ func (p *plan) checkSpace(ctx context.Context) {
 		}
 	}
 	available, err := mirror.MeasureSpace(ctx, p.img, p.archiver.Nodes)
-	sizes := fmt.Sprintf("the replicas need about %s, and the brokers have %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
+	sizes := fmt.Sprintf("the replicas need about %s, and the brokers can accept %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
 	switch {
 	case err != nil:
 		p.note("%v", err)
 	case required > available && !p.req.IgnoreSpace:
 		p.response.Blockers = append(p.response.Blockers, "the restore does not fit: "+sizes+
-			"; with --ignore-space, the disks may fill up, or delete other topics' records early")
+			"; --ignore-space restores anyway, but the disks may then fill up, or the brokers may delete other topics' records early")
 	case required > available:
 		p.note("the restore may fill the disks: %s", sizes)
 	}
@@ -521,7 +525,7 @@ func findLateObstacle(img *metadata.Image, in *inspection, final *round, t *targ
 	case findObstacle(in, t) != "":
 		return findObstacle(in, t)
 	case img.RestoreState(t.local.ID) != metadata.RestoreReserved:
-		return "another controller has taken over the existing topic meanwhile: run the command again"
+		return "the active controller changed while it was preparing the existing topic for the restore: run the command again"
 	case !in.holdsIn(img, t.local.ID):
 		return "a partition of the existing topic has a new leader: run the command again"
 	}

@@ -124,8 +124,8 @@ func (a *Archiver) findCheckpoint(ctx context.Context, store bucket.Store, r *pr
 	}
 	i := slices.IndexFunc(names, func(n archive.Name) bool { return n.Number == r.Checkpoint && findFinalKey(n) == r.FinalKey })
 	if i < 0 {
-		return archive.Name{}, fmt.Errorf("node %d does not find checkpoint %d of backup %s: either the nodes do not share the bucket, and the restore "+
-			"waits until they do, or the checkpoint has expired, and you must repeat your command with --cancel",
+		return archive.Name{}, fmt.Errorf("node %d cannot find checkpoint %d of backup %s. If the nodes do not all use the same "+
+			"bucket, correct that, and the restore continues. If the checkpoint has expired, repeat your command with --cancel",
 			a.Store.Self(), r.Checkpoint, r.BackupId)
 	}
 	return names[i], nil
@@ -152,8 +152,8 @@ func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecor
 	if t := r.cache[id][restore.SourceTopicId]; t != nil {
 		return t, nil
 	}
-	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has the topic with the ID %s, so its group offsets are unknown: "+
-		"repeat your command with --cancel, and then without", id.number, id.backup, restore.SourceTopicId)
+	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has the topic with the ID %s, so the topic's group offsets are unknown: "+
+		"repeat your command with --cancel, and then start the restore again", id.number, id.backup, restore.SourceTopicId)
 }
 
 // storeOffsets stores an offset in every partition for each group that had one in the topic. It moves offsets into the
@@ -164,7 +164,7 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 	t := in.img.TopicByID(restore.TopicId)
 	if len(saved.Groups) > 0 && a.Store.Image().Topic(group.Topic) == nil {
 		if err := a.CreateOffsetsTopic(ctx); err != nil {
-			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden: %w", group.Topic, t.Name, err)
+			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden from clients: %w", group.Topic, t.Name, err)
 		}
 	}
 
@@ -187,7 +187,7 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
 			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
 			if _, err := mirror.SendOffsets(ctx, a.Store, a.Nodes, req); err != nil {
-				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden: %w", id, t.Name, err)
+				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", id, t.Name, err)
 			}
 		}
 		return nil

@@ -310,7 +310,8 @@ func (r *repairer) addProblems(problems health.Findings) {
 	defer r.mu.Unlock()
 	for _, p := range r.repairs {
 		if p.retry.isPersistent() && p.cause.missing != "" {
-			problems.Add(partitionName(p.replica.Topic, p.replica.Index), "the replica keeps the records that the bucket lacks: "+p.retry.err.Error())
+			problems.Add(partitionName(p.replica.Topic, p.replica.Index), "cannot upload the records that are "+
+				"missing from the bucket, so the replica keeps them on its disk: "+p.retry.err.Error())
 		}
 	}
 }

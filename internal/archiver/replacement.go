@@ -23,9 +23,9 @@ func (p *plan) findReplacementObstacle(t *target) string {
 	a := p.archiver
 	switch {
 	case t.Name != p.req.NewName && !slices.Contains(p.req.Topics, t.Name): // The broker has authorized the deletion by these names.
-		return "a topic that is selected by its ID replaces another one only with --as " + t.Name
+		return "to replace the existing topic with a topic that you select by its ID, add --as " + t.Name
 	case t.Name == registry.Topic:
-		return "the schemas cannot be replaced, because the registry would assign their IDs again"
+		return "the topic _schemas cannot be replaced, because the schema registry would then reuse schema IDs that records already refer to"
 	case p.img.IsRestoring(t.local.ID):
 		return "the topic is being restored: first run " + formatCancelCommand(t.Name)
 	case p.img.MirroredTopic(t.local.ID) != nil:

@@ -93,7 +93,7 @@ func TestClusterIsRestoredOntoOneNode(t *testing.T) {
 
 		replacement.checkpoint()
 		_, err := startSite(s.t, 1, "", allowRestore(fileURL(s.dir))).try(change{Url: fileURL(s.dir)})
-		s.expectText(err, "several clusters")
+		s.expectText(err, "several backups")
 	}, append(secured, jockotest.Config("log.cleanup.policy", "compact"))...)
 }
 
@@ -106,7 +106,7 @@ func TestNeighborsBackupMustBeNamed(t *testing.T) {
 
 		s.expectText(must(s.try(change{Topics: []string{"t"}})).Blockers, "no such topic")
 		_, err := s.try(change{})
-		s.expectText(err, "several clusters")
+		s.expectText(err, "several backups")
 		s.do(change{BackupId: neighbor.status().BackupId})
 		s.expect(s.read("t"), "[0:theirs]")
 	})

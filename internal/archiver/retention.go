@@ -66,7 +66,8 @@ func (a *Archiver) expire(ctx context.Context, isDryRun bool) (*result, error) {
 	}
 	// Only a round starts the collector, because the round confirms that this cluster is the backup's only writer.
 	if _, err := a.checkpointNow(ctx); err != nil {
-		res.Notes = append(res.Notes, "no new checkpoint could be written, which does not prevent the deletion if the bucket is only full: "+err.Error())
+		res.Notes = append(res.Notes, "no new checkpoint could be written; if the only cause is a "+
+			"full bucket, the expired checkpoints are still deleted: "+err.Error())
 	}
 	return res, nil
 }

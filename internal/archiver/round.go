@@ -84,7 +84,7 @@ type outcome struct {
 }
 
 // noLeaderProblem is the problem of an offline partition, in a round and in a restore.
-const noLeaderProblem = "the partition has no leader, and continues when it has one: see `jocko cluster health`"
+const noLeaderProblem = "the partition has no leader, so its backup or restore waits until a leader is elected: see `jocko cluster health`"
 
 // isLastClaim reports whether the BackupRecord still has the ClaimedNonce that a round has read. Otherwise another
 // controller has claimed a checkpoint meanwhile, or the backup was reset, and the round must commit nothing more.
@@ -424,7 +424,7 @@ func (r *round) callLeader(ctx context.Context, leader metadata.BrokerID, req *p
 // decidePosition returns the record that commits a reported position, or the reason why the position is not committed.
 func decidePosition(img *metadata.Image, p *report) ([]metadata.Record, error) {
 	if record.LeaderEpoch(p.LeaderEpoch) == record.NoLeaderEpoch { // See newFailedResponse.
-		return nil, errors.New("the broker has reported no position")
+		return nil, errors.New("the broker did not report how far it has uploaded the partition")
 	}
 	if !isInEpoch(img, p.id, record.LeaderEpoch(p.LeaderEpoch)) {
 		return nil, errOtherLeaderEpoch

@@ -68,7 +68,8 @@ func (p *plan) selectAll(ctx context.Context, backup *archive.Backup) {
 	}
 	for _, t := range p.checkpoint.Removed {
 		if _, isRetained := backup.FindLast(t); isRetained {
-			p.notes.Add(t.Name, "a topic of that name was deleted before the checkpoint, and needs --topic or --at")
+			p.notes.Add(t.Name, "a topic of this name was deleted before the checkpoint, "+
+				"so --all does not restore it: select it with --topic, or choose an earlier checkpoint with --at")
 		}
 	}
 
@@ -79,7 +80,8 @@ func (p *plan) selectAll(ctx context.Context, backup *archive.Backup) {
 	backup.Prefetch(ctx, deletedLater)
 	for _, s := range deletedLater {
 		if v, _ := backup.ReadSource(ctx, s); v.Topic != nil { // The restore does not need that checkpoint, so its errors do not matter.
-			p.notes.Add(v.Topic.Name, "a topic of that name was deleted after the checkpoint, and only --topic restores its last records")
+			p.notes.Add(v.Topic.Name, "a topic of this name was deleted after the checkpoint; "+
+				"--all omits the records that it received after the checkpoint, and --topic restores them")
 		}
 	}
 }
@@ -107,12 +109,13 @@ func (p *plan) chooseBackup(ctx context.Context, store bucket.Store) (*archive.B
 			if !isOfLostCluster {
 				return nil, archive.NewAmbiguousError(all)
 			}
-			p.note("this is the backup of another cluster, or from before a reset")
+			p.note("the selected backup was written by another cluster, or by this cluster before `jocko backup reset`")
 			return useful[0], nil
 		}
 	}
 	if len(all) > 1 {
-		p.note("this is the cluster's own backup; --backup selects another one at the same URL: see %s", p.formatCommand("list"))
+		p.note("the selected backup is this cluster's own; to restore from another backup at "+
+			"the same URL, add --backup with an ID from %s", p.formatCommand("list"))
 	}
 	return own, p.dropForeignCheckpoints(own)
 }
@@ -126,7 +129,8 @@ func (p *plan) dropForeignCheckpoints(own *archive.Backup) error {
 	if len(own.Checkpoints) == listedCount {
 		return nil
 	}
-	text := "another cluster has written the newest checkpoints (one of the two was cloned from the other); they are restored only with --backup " + own.ID
+	text := "another cluster has written the newest checkpoints (one of the two clusters was cloned " +
+		"from the other); to restore from those checkpoints, add --backup " + own.ID
 	if len(own.Checkpoints) == 0 {
 		return errors.New(text)
 	}

@@ -24,11 +24,12 @@ func (p *plan) planSettings() {
 		// A topic that returns to its own cluster under its old name is still covered by that cluster's ACLs.
 		mayLackACLs := !isOwn || slices.ContainsFunc(p.targets, func(t *target) bool { return t.Name != t.SourceName })
 		if len(c.ACLs) > 0 && mayLackACLs {
-			p.note("ACLs are restored only together with all topics, so check who may use the restored ones")
+			p.note("ACLs are restored only with --all, so check that this cluster's ACLs give the right users access to the restored topics")
 		}
 		hasSchemas := slices.ContainsFunc(c.Topics, func(t *archive.Topic) bool { return t.Name == registry.Topic })
 		if hasSchemas && !isOwn && !slices.Contains(p.req.Topics, registry.Topic) {
-			p.note("records with a schema need the original schema IDs, which are in topic %s", registry.Topic)
+			p.note("records that use a schema can be decoded only with the original schema IDs, "+
+				"which are in the backup's topic %s; this command does not restore that topic", registry.Topic)
 		}
 		return
 	}
@@ -36,7 +37,7 @@ func (p *plan) planSettings() {
 	// Deleting a topic deletes no ACL or quota. If this cluster has had those of the backup, an operator has removed the missing ones
 	// on purpose.
 	if isOwn || p.hasRestoredSettings() {
-		p.note("this cluster keeps its ACLs and quotas; %s has those of the checkpoint", p.formatExportCommand())
+		p.note("this cluster's ACLs and quotas are not changed; %s prints the ACLs and quotas of the checkpoint", p.formatExportCommand())
 		return
 	}
 
@@ -52,14 +53,14 @@ func (p *plan) planSettings() {
 		const scramSHA256, scramSHA512 = 1, 2 // These are the codes of the mechanisms in KIP-554.
 		return p.img.SCRAMCredential(name, scramSHA256) != nil || p.img.SCRAMCredential(name, scramSHA512) != nil
 	})
-	p.noteList("passwords are not in the backup; run `jocko user create` for", users)
+	p.noteList("passwords are not in the backup; run `jocko user create` for these users", users)
 	var configs []string
 	for name, value := range c.ClusterConfigs {
 		if p.img.Config(metadata.Resource{Type: metadata.BrokerResource})[name] != value {
 			configs = append(configs, name+"="+value)
 		}
 	}
-	p.noteList("dynamic broker configs may not suit this cluster, and are not restored", configs)
+	p.noteList("these dynamic broker configs are not restored, because they may not suit this cluster", configs)
 }
 
 // noteList adds a note that ends with a list of names, unless that list is empty.
@@ -103,7 +104,8 @@ func (p *plan) planACLs() {
 			p.planSetting(metadata.NewACLRecord(p.archiver.NewID(), a))
 		}
 	}
-	p.noteList("ACLs on the cluster, on users and on tokens are not restored (see "+p.formatExportCommand()+"); they are for", administrators)
+	p.noteList("ACLs on the cluster, on users and on tokens are not restored (see "+p.formatExportCommand()+
+		"); the backup has such ACLs for these principals", administrators)
 }
 
 func (p *plan) planGroupConfigs(id string) {

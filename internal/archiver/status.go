@@ -41,8 +41,8 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s := status{Url: bucket.Redact(a.URL), State: stateOff, IntervalMs: a.interval().Milliseconds(), RetentionMs: a.retention().Milliseconds()}
 	if a.URL == "" {
 		if b := img.Backup(); b != nil && a.Now().UnixMilli()-b.TimeMs < 2*b.IntervalMs {
-			s.Problem = fmt.Sprintf("node %d has no %s, although the cluster has recently written a checkpoint; unless you are turning the backup off, "+
-				"set it on every node", a.Store.Self(), config.RemoteStorageURL.Name)
+			s.Problem = fmt.Sprintf("node %d has no %s, although the cluster has recently written a checkpoint; "+
+				"unless you are turning the backup off, set that config on every node", a.Store.Self(), config.RemoteStorageURL.Name)
 		}
 		return s
 	}
@@ -82,7 +82,8 @@ func (a *Archiver) describeBackup(img *metadata.Image) status {
 	}
 	hasNeverBegun := r.Id == "" && uptime > minAlertAge
 	if s.Problem == "" && (isOutdated || hasNeverBegun) {
-		s.Problem = fmt.Sprintf("no checkpoint is being completed: the bucket hangs, or the active controller is down or has no %s", config.RemoteStorageURL.Name)
+		s.Problem = fmt.Sprintf("no checkpoint has been completed recently: the bucket does not respond, "+
+			"or the active controller is down or has no %s", config.RemoteStorageURL.Name)
 	}
 	s.State = a.chooseState(r, isOutdated)
 	return s

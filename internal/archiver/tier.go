@@ -152,9 +152,10 @@ func (w *chainWriter) extendTier(ctx context.Context, log *commitlog.Log, logSta
 // prepareNext ensures that the bucket has an object that continues the chain, and returns that object.
 func (w *chainWriter) prepareNext(ctx context.Context, log *commitlog.Log, logStart, until record.Offset) (archive.Link, error) {
 	if replica.DivergesFromChain(log, w.chain) { // A replica repairs this only when it begins to lead: see replica/tier.go.
-		return archive.Link{}, fmt.Errorf("the local log has diverged from the bucket, which ends at offset %d in leader epoch %d. "+
-			"Nothing more is uploaded, so the disks fill up until the next leader election: restart this broker to cause one. "+
-			"A new leader whose log has diverged quarantines that log", w.chain.End, w.chain.LastEpoch)
+		return archive.Link{}, fmt.Errorf("the local log has diverged from the records in the bucket, "+
+			"which end at offset %d in leader epoch %d. Nothing more is uploaded, so the disks fill up until the next leader election: "+
+			"restart this broker to cause an election. If the new leader's log has also diverged, that broker quarantines its log",
+			w.chain.End, w.chain.LastEpoch)
 	}
 	if int64(logStart) > w.chain.End {
 		return w.closeGap(ctx, logStart)

@@ -416,7 +416,7 @@ func TestOutageHoldsProducersBackOnlyOnAFullDisk(t *testing.T) {
 		s.duringOutage(func() {
 			accepted := s.fill("t", 10_000, time.Minute)
 			s.expect(accepted*10_000 > smallDisk*8/10 && accepted*10_000 < smallDisk, "true")
-			s.expectText(s.describeHealth(), "cannot be evicted before they are uploaded")
+			s.expectText(s.describeHealth(), "cannot be evicted from the disk until the records are uploaded")
 		})
 		s.expect(s.fill("t", 3000, 2*time.Minute), "3000")
 		s.expect(s.lookUp("t", earliest), "0")

@@ -65,7 +65,7 @@ func TestOnlyTheTopicWithAnOpenTransactionIsUnsaved(t *testing.T) {
 		deleted := must(s.adm.DeleteTopics(s.t.Context(), "t", "quiet"))
 		s.expectText(deleted["t"].ErrMessage, "could not be backed up")
 		s.expect(deleted["quiet"].ErrMessage, "")
-		s.expectText(s.do(change{Topics: []string{"t"}}).Topics[0].Inexact, "still open at its deletion")
+		s.expectText(s.do(change{Topics: []string{"t"}}).Topics[0].Inexact, "still open when the topic was deleted")
 		s.expect(s.read("t"), "[0:a]")
 	}, rareCheckpoints)
 }
@@ -206,7 +206,7 @@ func TestReplacementAndListingFollowTheACLs(t *testing.T) {
 			_, err := s.try(c)
 			s.expectText(err, "TOPIC_AUTHORIZATION_FAILED")
 		}
-		s.expectText(must(s.try(change{Topics: []string{id}, Replace: true})).Blockers, "only with --as t")
+		s.expectText(must(s.try(change{Topics: []string{id}, Replace: true})).Blockers, "by its ID, add --as t")
 		s.expect(s.read("t"), "[0:new]")
 	}, rareCheckpoints, jockotest.Authorizer(), jockotest.Config("allow.everyone.if.no.acl.found", "true"))
 }
@@ -298,7 +298,7 @@ func TestFaultMakesOnlyItsTopicsInexact(t *testing.T) {
 		time.AfterFunc(3*time.Second, func() { check(other.EndTransaction(s.t.Context(), kgo.TryCommit)) })
 		written := must(s.try(change{Action: protocol.BackupCheckpoint}))
 		s.expectText(written.Blockers, "offline-0: the partition has no leader")
-		s.expectText(written.Blockers, "partner: the checkpoint is inexact: a committed transaction still lacked a marker")
+		s.expectText(written.Blockers, "partner: the checkpoint is inexact: a committed transaction still lacked a commit marker")
 
 		for topic, want := range map[string]string{"offline": "its upload was behind", "partner": "restored in part"} {
 			plan := s.plan(change{Topics: []string{topic}, NewName: "copy"})

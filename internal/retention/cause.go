@@ -106,7 +106,7 @@ func (s *DiskStatus) DescribeCause() string {
 	case OpenTransaction:
 		return fmt.Sprintf("topic %s uses %s, and an open transaction prevents deleting its records", s.CauseTopic, size)
 	case PendingUpload:
-		return fmt.Sprintf("tiered topic %s uses %s that cannot be evicted before they are uploaded", s.CauseTopic, size)
+		return fmt.Sprintf("tiered topic %s uses %s that cannot be evicted from the disk until the records are uploaded", s.CauseTopic, size)
 	case DisabledOnReplica:
 		return fmt.Sprintf("topic %s uses %s and has replicas on a broker without early deletion", s.CauseTopic, size)
 	case FairShares:

@@ -232,7 +232,8 @@ func (d *Disk) Describe() string {
 			config.LogRetentionDiskUsagePercent.Name+"=85.")
 	}
 	if d.fill.HasTiered {
-		lines = append(lines, fmt.Sprintf("Above %s, tiered topics evict their oldest records, as far as the bucket has them.",
+		lines = append(lines, fmt.Sprintf("When more than %s is used, tiered topics evict their "+
+			"oldest records from the disk, if those records are already in the bucket.",
 			config.HumanBytes(d.EvictionLimit)))
 	}
 	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")

@@ -108,14 +108,14 @@ func TestExplainTieredTopic(t *testing.T) {
 	}{
 		{func(*forecast.Topic) {}, `t holds 60.0 GB on the disks and 500.0 GB in the bucket, in 1 partition, and receives 1.0 GB per day.
 Its records are never deleted.
-They stay on the disks for about 64 days: then broker 2 evicts them to free space.
+Records stay on the disks for about 64 days: then broker 2 evicts them to free space.
 The bucket grows without limit.`},
-		{func(*forecast.Topic) {}, "It will not reach that limit: at most 64.0 GB will be in use.\nAbove 64.0 GB, tiered topics evict"},
-		{func(t *forecast.Topic) { t.Age = 7 * day }, "for all of that time.\nThe bucket will hold about 7.0 GB of it."},
+		{func(*forecast.Topic) {}, "It will not reach that limit: at most 64.0 GB will be in use.\nWhen more than 64.0 GB is used, tiered topics evict"},
+		{func(t *forecast.Topic) { t.Age = 7 * day }, "for as long as the topic keeps them.\nThe bucket will hold about 7.0 GB of this topic."},
 		{func(t *forecast.Topic) { t.LocalAge = 2 * day }, "for about 2 days: then local.retention.ms evicts them."},
 		{func(t *forecast.Topic) { t.LocalBytes = 3e9 }, "for about 3 days: local.retention.bytes limits a replica to 3.0 GB."},
-		{func(t *forecast.Topic) { t.Rules.Percent = 10 }, "for about 10 days: retention.percent=10 limits its size on broker 2."},
-		{func(t *forecast.Topic) { t.IsTiered = false }, "when the disks will be full.\nNothing more is evicted"},
+		{func(t *forecast.Topic) { t.Rules.Percent = 10 }, "for about 10 days: retention.percent=10 limits the topic's size on broker 2."},
+		{func(t *forecast.Topic) { t.IsTiered = false }, "when the disks will be full.\nNo more records are evicted"},
 	} {
 		changed := topic
 		test.change(&changed)

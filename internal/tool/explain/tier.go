@@ -38,7 +38,7 @@ func describeTier(c *forecast.Cluster, t *forecast.Topic, f *forecast.TierForeca
 // describeTiers explains how long a tiered topic's records stay on the disks, and how much the bucket will hold.
 func (t *Topic) describeTiers() (lines []string) {
 	if !t.source.IsTiered {
-		lines = append(lines, "Nothing more is evicted from the disks (remote.log.copy.disable).")
+		lines = append(lines, "No more records are evicted from the disks, because remote.log.copy.disable is true.")
 	} else if t.IsGrowing() {
 		lines = append(lines, t.describeEviction())
 	}
@@ -47,7 +47,7 @@ func (t *Topic) describeTiers() (lines []string) {
 	case t.Tier.Holds == nil:
 		lines = append(lines, "The bucket grows without limit.")
 	default:
-		lines = append(lines, fmt.Sprintf("The bucket will hold about %s of it.", config.HumanBytes(*t.Tier.Holds)))
+		lines = append(lines, fmt.Sprintf("The bucket will hold about %s of this topic.", config.HumanBytes(*t.Tier.Holds)))
 	}
 	return lines
 }
@@ -57,15 +57,15 @@ func (t *Topic) describeEviction() string {
 	var cause string
 	switch local.Limit {
 	case forecast.None:
-		return "They stay on the disks for all of that time."
+		return "Records stay on the disks for as long as the topic keeps them."
 	case forecast.Time:
 		cause = "then local.retention.ms evicts them"
 	case forecast.Size:
 		cause = "local.retention.bytes limits a replica to " + config.HumanBytes(t.source.LocalBytes)
 	case forecast.Share:
-		cause = fmt.Sprintf("%s limits its size on broker %d", t.quotaConfigs(), *t.Tier.Broker)
+		cause = fmt.Sprintf("%s limits the topic's size on broker %d", t.quotaConfigs(), *t.Tier.Broker)
 	case forecast.Full:
 		cause = fmt.Sprintf("then broker %d evicts them to free space", *t.Tier.Broker)
 	}
-	return fmt.Sprintf("They stay on the disks for about %s: %s.", config.HumanDuration(local.Retention), cause)
+	return fmt.Sprintf("Records stay on the disks for about %s: %s.", config.HumanDuration(local.Retention), cause)
 }
