@@ -68,7 +68,8 @@ func CheckSourceAddresses(path string, bootstrap []string) ([]string, error) {
 }
 
 func newUnlistedError(path, addr string) error {
-	return fmt.Errorf("%s: %s lacks %s, and the file's credentials are used only for the addresses that it lists", path, BootstrapServers, addr)
+	return fmt.Errorf("%s: %s does not list %s; add that address, because the file's credentials are "+
+		"sent only to the addresses that the file lists", path, BootstrapServers, addr)
 }
 
 // SourceOptions is ConnectionOptions for a client that outlives its certificates: each connection reads the keystores and

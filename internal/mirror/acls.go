@@ -38,7 +38,7 @@ func readACLs(ctx context.Context, set *settings, view *sourceView) (map[acl.ACL
 	case kerr.SecurityDisabled:
 		return nil, nil
 	case kerr.ClusterAuthorizationFailed:
-		return nil, lastingf("the mirror's user needs DESCRIBE on the source cluster to copy its ACLs; otherwise use --skip-acls")
+		return nil, lastingf("the mirror's user needs DESCRIBE on the source cluster to copy the ACLs: grant that permission, or use --skip-acls")
 	default:
 		return nil, fmt.Errorf("cannot read the source's ACLs (--skip-acls leaves them out): %w", redact.Error(err))
 	}
@@ -119,7 +119,7 @@ func (s *settings) planACLs(img *metadata.Image, view *sourceView, source map[ac
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(wanted), acl.Compare) {
 		if invalid := controller.CheckNewACL(img, a); invalid != nil {
-			err = lastingf("no permissions are copied, because this cluster rejects the ACL %s: %s", a, protocol.Detail(invalid))
+			err = lastingf("no ACL that allows access is copied, because this cluster rejects the ACL %s: %s", a, protocol.Detail(invalid))
 		} else if !img.ACLIndex().Contains(a) {
 			p.changes = append(p.changes, aclChange{ACL: a, next: aclID(s.Id, a)})
 		}
@@ -298,8 +298,9 @@ func describeWithheld(withheld []acl.ACL) []string {
 	for _, a := range withheld {
 		texts = append(texts, "["+a.String()+"]")
 	}
-	return []string{"the source no longer governs topics that are promoted or that it has lost, so these ACLs, which it has added or " +
-		"removed, differ here: " + health.Abbreviate(texts, 20)}
+	return []string{"the source has added or removed these ACLs, but the mirror does not copy the change, " +
+		"because it affects topics that are promoted or that the source has lost; make the change in this cluster if you need it: " +
+		health.Abbreviate(texts, 20)}
 }
 
 // aclID returns the ID of an ACL that follows a mirror's source. That tells it from local ones, without any other state.

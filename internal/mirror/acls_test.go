@@ -132,8 +132,8 @@ func TestFenceSparesPromotedTopic(t *testing.T) {
 			source.revoke(user)
 		}
 		local.expectACLs("*-t app+g app+moved")
-		expectText(t, local.status().Problems, "differ here", "User:*", "User:app")
-		expectText(t, local.do(protocol.MirrorPromote, only("t")).Notes, "deny these writes here too", "User:* on t")
+		expectText(t, local.status().Problems, "does not copy the change", "User:*", "User:app")
+		expectText(t, local.do(protocol.MirrorPromote, only("t")).Notes, "deny these writes in this cluster too", "User:* on t")
 
 		local.mustDo(local.adm.DeleteACLs(t.Context(), deny("*", kadm.OpAll).Topics("t")))
 		local.expectACLs("app+g app+moved")
@@ -165,8 +165,8 @@ func TestDryRunComparesDefaultAccess(t *testing.T) {
 		source, local []jockotest.Option
 		want          string
 	}{
-		{open, closed, "clients are denied the topics and groups that have no ACLs, but it is true in the source"},
-		{closed, open, "anyone can use the topics and groups that have no ACLs, but it is false in the source"},
+		{open, closed, "clients are denied the topics and groups that have no ACLs, but the config is true in the source"},
+		{closed, open, "anyone can use the topics and groups that have no ACLs, but the config is false in the source"},
 		{nil, closed, "the source has no authorizer"},
 		{closed, nil, "this cluster has no authorizer"},
 		{open, open, "[]"},

@@ -193,7 +193,7 @@ func TestEditedProperties(t *testing.T) {
 		source.produce("t", "a")
 		local.awaitHealthy(30*time.Second, func() bool { return local.countRecords("t") == 2 })
 		_, err := local.try(protocol.MirrorAlter, func(r *request) { r.Bootstrap = []string{source.Addr(), retired} })
-		expectText(t, err, "lacks "+retired)
+		expectText(t, err, "does not list "+retired)
 
 		write("127.0.0.1:2", "admin-secret")
 		time.Sleep(40 * time.Second)

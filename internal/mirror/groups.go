@@ -74,7 +74,8 @@ func readGroups(ctx context.Context, set *settings, view *sourceView, topics []s
 	})
 	switch {
 	case len(denied) > 0:
-		return groups, lastingf("the mirror's user needs DESCRIBE on these groups in the source, or use --exclude-group: %s", health.Abbreviate(denied, 8))
+		return groups, lastingf("the mirror's user needs DESCRIBE on these groups in the source (grant it, "+
+			"or leave the groups out with --exclude-group): %s", health.Abbreviate(denied, 8))
 	case err != nil:
 		return groups, fmt.Errorf("cannot read the source's group offsets: %w", redact.Error(err))
 	}
@@ -181,15 +182,16 @@ func describeMoved(groups []string) []string {
 	if len(groups) == 0 {
 		return nil
 	}
-	return []string{"these groups have consumed in this cluster, and keep their own offsets: " + health.Abbreviate(groups, maxListed)}
+	return []string{"these groups have consumed in this cluster, so the mirror does not overwrite their offsets: " + health.Abbreviate(groups, maxListed)}
 }
 
 func describeAhead(groups []string) []string {
 	if len(groups) == 0 {
 		return nil
 	}
-	return []string{"these idle groups are further in this cluster than in the source: " + health.Abbreviate(groups, maxListed) +
-		"; after a trial, `jocko group delete` restores the source's offsets, and if they have moved, start them or use --exclude-group"}
+	return []string{"these idle groups have committed higher offsets in this cluster than in the source: " + health.Abbreviate(groups, maxListed) +
+		"; if a group only ran here as a test, delete it here with `jocko group delete`, " +
+		"and the source's offsets are copied again; if a group has moved to this cluster, start its consumers or use --exclude-group"}
 }
 
 // strandedGroups are the groups with unread records that this cluster has deleted and the source retains, by topic.
@@ -228,7 +230,7 @@ func (s strandedGroups) lines() []string {
 	found := health.Findings{}
 	for topic, groups := range s {
 		found.Add(topic, "this cluster has deleted records that only the source retains, and that these groups have not read: "+
-			health.Abbreviate(groups, 8)+"; let them catch up there, or use --exclude-group")
+			health.Abbreviate(groups, 8)+"; let the groups read those records in the source, or leave the groups out with --exclude-group")
 	}
 	return found.Lines()
 }
@@ -288,7 +290,8 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 		g.Go(func() error {
 			resp, err := SendOffsets(ctx, l.Store, l.Nodes, req)
 			if errors.Is(err, protocol.ErrGroupIdNotFound) {
-				return lastingf("group %s is a share group only in the source: delete the local group, or use --exclude-group", req.GroupId)
+				return lastingf("group %s is a share group in the source, but another type of group in "+
+					"this cluster: delete the local group, or use --exclude-group", req.GroupId)
 			}
 			if errors.Is(err, protocol.ErrNonEmptyGroup) {
 				return fmt.Errorf("share group %s has members in this cluster that may be gone: wait for their next heartbeat, or for their sessions to expire",

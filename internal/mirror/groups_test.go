@@ -136,7 +136,7 @@ func TestShareGroupKeepsItsBacklog(t *testing.T) {
 		trial := local.newWorker("first")
 		expect(t, "jobs after a rewind", local.drain(trial), "[b c]")
 		trial.Close()
-		local.expectBlocked("further in this cluster than in the source: workers")
+		local.expectBlocked("higher offsets in this cluster than in the source: workers")
 		local.mustDo(local.adm.DeleteGroup(t.Context(), "workers"))
 		local.do(protocol.MirrorPromote, only("first"))
 		moved := local.newWorker("first")
@@ -145,7 +145,7 @@ func TestShareGroupKeepsItsBacklog(t *testing.T) {
 		// The group now has members in both clusters.
 		remaining := source.newWorker("second")
 		expect(t, "jobs in the source", source.drain(remaining), "[c]")
-		local.expectBlocked("group workers: it still has members")
+		local.expectBlocked("group workers: the group still has members")
 		remaining.Close()
 		source.produce("second", "d")
 		settle()
@@ -235,7 +235,7 @@ func TestPromotionWaitsForPendingCommit(t *testing.T) {
 				}
 				local.mirror(source)
 				commit := source.commitInOpenTransaction("g", "t", 2)
-				local.expectBlocked("group g: it has committed offsets in a transaction that is still open")
+				local.expectBlocked("group g: the group has committed offsets in a transaction that is still open")
 				local.do(protocol.MirrorPromote, only("other"))
 
 				commit()

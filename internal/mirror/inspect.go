@@ -17,7 +17,7 @@ import (
 // callTimeout bounds a request to another node.
 const callTimeout = 3 * time.Second
 
-var errNoLocalLeader = errors.New("no local leader responds: see `jocko cluster health`")
+var errNoLocalLeader = errors.New("the partition's leader in this cluster does not respond: see `jocko cluster health`")
 
 // An inspection is what the leaders of some topics report.
 type inspection struct {

@@ -67,7 +67,8 @@ func (m *Manager) manage(ctx context.Context, req *request) (*response, error) {
 	case protocol.MirrorDelete:
 		return m.delete(ctx, req)
 	}
-	return nil, protocol.Reject(protocol.ErrUnsupportedVersion, "The controller runs a release that does not know this action.")
+	return nil, protocol.Reject(protocol.ErrUnsupportedVersion,
+		"The active controller runs a version of Jocko that does not support this mirror command. Upgrade every node.")
 }
 
 // completingWith returns the context for the commit that completes a request. If the controller fails after that commit,
@@ -160,13 +161,15 @@ func (l *link) checkSource(ctx context.Context, r *protocol.MirrorRecord) (*sour
 		return nil, rejectf("Node %d: %v", l.Store.Self(), err)
 	}
 	if l.isOwnCluster(view) {
-		return nil, rejectf("%s is this cluster. Send the command to the cluster that is to hold the copy.", strings.Join(r.Bootstrap, ","))
+		return nil, rejectf("%s is this cluster, which cannot mirror itself. Use --from for the source, "+
+			"and --bootstrap for the cluster that will hold the copy.", strings.Join(r.Bootstrap, ","))
 	}
 	if !r.Adopt {
 		return view, nil
 	}
 	if other := l.findReverseMirror(ctx, view); other != "" {
-		return nil, rejectf("The source still copies this cluster in its mirror %s, so --adopt would make both read-only. Promote that one first.", other)
+		return nil, rejectf("The source still copies this cluster in its mirror %s, "+
+			"so --adopt would make the topics read-only in both clusters. Promote that mirror in the source first.", other)
 	}
 	return view, nil
 }
@@ -209,7 +212,7 @@ func (l *link) isOwnCluster(view *sourceView) bool {
 
 func (m *Manager) create(ctx context.Context, req *request) (*response, error) {
 	if metadata.CheckTopicName(req.Name) != nil {
-		return nil, rejectf("A mirror's name has 1 to 249 letters, digits, '.', '_' and '-'.")
+		return nil, rejectf("A mirror's name must consist of 1 to 249 letters, digits, '.', '_' and '-'.")
 	}
 	checkName := func(img *metadata.Image) error {
 		if img.Mirror(req.Name) != nil {
@@ -291,7 +294,8 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 		s.AdoptableTopicIds = set.AdoptableTopicIds
 		resp.Topics = adoptable
 		if excluded := slices.DeleteFunc(namesOf(s.listMirrored(img)), set.topics.selects); len(excluded) > 0 {
-			resp.Notes = append(resp.Notes, "these excluded topics are copied until you delete or promote them: "+health.Abbreviate(excluded, 20))
+			resp.Notes = append(resp.Notes, "these topics no longer match the mirror's patterns, "+
+				"but are still copied until you delete or promote them: "+health.Abbreviate(excluded, 20))
 		}
 		return []metadata.Record{s.MirrorRecord}, nil
 	})
@@ -311,7 +315,7 @@ func (m *Manager) dismiss(ctx context.Context, req *request) (*response, error) 
 				s.forgetPromotion(name)
 				records = []metadata.Record{s.MirrorRecord}
 				resp.Topics = append(resp.Topics, name)
-				dismissed.Add(name, "it no longer counts as promoted, and is copied again if the mirror selects it")
+				dismissed.Add(name, "the topic no longer counts as promoted, and is copied again if it matches the mirror's patterns")
 			}
 		}
 		topics, err := s.resolveTopics(img, mirrored)

@@ -299,7 +299,7 @@ func (p *partition) prepareRun(data []byte, cfg *commitlog.LogConfig) (run []byt
 		hasGap := b.BaseOffset() > next
 		switch {
 		case b.BaseOffset() < next || b.LastOffset() < b.BaseOffset():
-			return run, records, lastingf("the source returns offsets %d-%d where %d is next", b.BaseOffset(), b.LastOffset(), next)
+			return run, records, lastingf("the source returns offsets %d-%d, but the copy expects offset %d next", b.BaseOffset(), b.LastOffset(), next)
 		case len(run) > 0 && (hasGap && !cfg.Compact || int64(len(run)+len(b)) > cfg.SegmentBytes):
 			return run, records, nil
 		case (hasGap || b.Count() <= b.LastOffsetDelta()) && p.mayMissPurges(cfg):
@@ -329,7 +329,7 @@ const maxGap = 1 << 44
 // its log would need a protocol of its own.
 func (p *partition) fillGap(to record.Offset, timestamp int64, now time.Time) error {
 	if to-p.end > maxGap {
-		return lastingf("the source's offsets jump from %d to %d, which is too far", p.end, to)
+		return lastingf("the source's offsets jump from %d to %d, and a mirror cannot copy a gap that large", p.end, to)
 	}
 	if p.skipTo > p.end {
 		// The source may have deleted the markers of open transactions, whose records are about to be deleted here too.

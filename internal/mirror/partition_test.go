@@ -26,7 +26,7 @@ func TestRunEndsBeforeInvalidBatch(t *testing.T) {
 	legacy := newBatch(1)
 	legacy[16] = 1
 	for want, second := range map[string]record.Batch{
-		"offset 1 of the source is corrupt": corrupt, "before Kafka 0.11": legacy, "where 1 is next": newBatch(0), "<nil>": newBatch(1)[:30],
+		"offset 1 of the source is corrupt": corrupt, "before Kafka 0.11": legacy, "expects offset 1 next": newBatch(0), "<nil>": newBatch(1)[:30],
 	} {
 		run, records, err := new(partition).prepareRun(slices.Concat(newBatch(0), second), &commitlog.LogConfig{SegmentBytes: 1 << 20})
 		if records != 1 || record.Batch(run).CheckCRC() != nil || !strings.Contains(fmt.Sprint(err), want) {

@@ -32,7 +32,7 @@ const (
 
 // errTooManyPairs means that the search for pending commits was skipped. Its text is a note for the operator.
 var errTooManyPairs = errors.New("the source has too many groups and partitions to check whether a group's first commit is still in an " +
-	"open transaction; give the mirror's user DESCRIBE on " + group.Topic + " there, or promote fewer topics at a time")
+	"open transaction; give the mirror's user DESCRIBE on " + group.Topic + " in the source, or promote fewer topics at a time")
 
 // findPendingCommits returns the selected groups that have a pending commit for one of the topics, in no particular order. It
 // fails with errTooManyPairs, or if the source does not respond.

@@ -76,12 +76,13 @@ func (p *planner) checkSelection() {
 	reserved := slices.DeleteFunc(all, func(name string) bool {
 		return metadata.IsInternal(name) || !p.set.topics.selects(name) || !p.set.isReserved(name)
 	})
-	p.noteList("topics that begin with __ are copied only for an --include that does too", reserved)
+	p.noteList("these topics begin with __, and are copied only if an --include pattern that also begins with __ matches them", reserved)
 	if p.set.ConfigFile != "" || len(p.topics) == 0 {
-		p.note("the source hides the topics on which the mirror's user lacks DESCRIBE, so check that none is missing")
+		p.note("the source hides the topics on which the mirror's user lacks DESCRIBE, so check that no topic is missing from the list")
 	}
 	if len(p.set.Bootstrap) == 1 && len(p.view.brokers) > 1 {
-		p.note("give --from the addresses of several brokers, or a node that restarts cannot connect while %s is down", p.set.Bootstrap[0])
+		p.note("give --from the addresses of several brokers; otherwise a Jocko node that "+
+			"restarts cannot connect to the source while %s is down", p.set.Bootstrap[0])
 	}
 }
 
@@ -107,7 +108,7 @@ func (p *planner) checkTopics(ctx context.Context, copies []*topicCopy) {
 			if rejections[i] != nil {
 				blockers.Add(c.name, rejections[i].Error())
 			} else if c.local != nil {
-				notes.Add(c.name, "the local topic becomes the copy, and read-only")
+				notes.Add(c.name, "the existing local topic becomes the copy, and is then read-only")
 			}
 			for _, name := range c.dropped {
 				notes.Add(c.name, "the config "+name+" is not copied")
@@ -156,7 +157,7 @@ func (p *planner) measureTopics(ctx context.Context, copies []*topicCopy) {
 			evicting[c.name] = true
 		}
 	}
-	p.noteList("these copies are tiered, so they need not fit on the disks", sortedKeys(evicting))
+	p.noteList("these topics use tiered storage in this cluster, so they need not fit on the disks", sortedKeys(evicting))
 	var weaker []string
 	for _, name := range p.topics {
 		t := protocol.ManageMirrorResponsePlannedTopic{Name: name, PartitionCount: int32(len(p.view.topics[name].Partitions))}
@@ -180,7 +181,7 @@ func (p *planner) measureTopics(ctx context.Context, copies []*topicCopy) {
 	}
 	if len(sizes) == 0 && len(p.topics) > 0 {
 		p.Plan.RequiredBytes = -1
-		p.note("the source does not report sizes, which needs DESCRIBE on the cluster")
+		p.note("the source does not report the sizes of its topics; for that, the mirror's user needs DESCRIBE on the source cluster")
 	}
 }
 
@@ -210,7 +211,7 @@ func (p *planner) checkSpace(ctx context.Context) {
 		return
 	}
 	if p.Plan.RequiredBytes > p.Plan.AvailableBytes {
-		p.block(fmt.Errorf("the copy does not fit: its replicas need %s, and the brokers have %s",
+		p.block(fmt.Errorf("the copy does not fit: its replicas need %s, and the brokers can accept %s",
 			config.HumanBytes(p.Plan.RequiredBytes), config.HumanBytes(p.Plan.AvailableBytes)))
 	}
 }
@@ -234,7 +235,8 @@ func (p *planner) checkTiered(copies []*topicCopy) {
 	if len(local) > 0 && (p.Plan.AvailableBytes < 0 || p.Plan.RequiredBytes <= p.Plan.AvailableBytes) {
 		p.Plan.RequiredBytes = -1
 	}
-	p.noteList("records in tiered storage are copied to local disks, and the source does not report their size", slices.Sorted(slices.Values(local)))
+	p.noteList("these topics use tiered storage in the source, which does not report their full size; "+
+		"all of their records are copied to this cluster's disks", slices.Sorted(slices.Values(local)))
 }
 
 func (p *planner) checkGroups(ctx context.Context) {
@@ -244,7 +246,8 @@ func (p *planner) checkGroups(ctx context.Context) {
 	shareGroups := slices.DeleteFunc(sortedKeys(groups), func(id string) bool { return !groups[id].isShare })
 	p.noteList("the start offsets of these share groups are copied, but not their configs, such as share.isolation.level", shareGroups)
 	if p.Plan.RequiredBytes < 0 {
-		p.note("without DESCRIBE on the cluster, the source also hides the groups on which the mirror's user lacks DESCRIBE")
+		p.note("if the mirror's user lacks DESCRIBE on the source cluster, " +
+			"the source also hides the groups that this user may not describe, and their offsets are not copied")
 	}
 }
 
@@ -260,9 +263,9 @@ func (p *planner) checkACLs(ctx context.Context, topics []string) {
 			principals = append(principals, a.Principal)
 		}
 	}
-	p.noteList("ACLs on the cluster, on users and on tokens are not copied; grant these principals what they need", principals)
-	p.noteList("while this cluster has topics of its own that match them, the wildcard or prefixed ACLs of these principals are "+
-		"copied only as one ACL per mirrored topic", plan.narrowed)
+	p.noteList("ACLs on the cluster, on users and on tokens are not copied; create the ones that these principals need in this cluster", principals)
+	p.noteList("wildcard or prefixed ACLs of these principals also match topics that are not "+
+		"mirrored, so each is copied as one ACL per mirrored topic", plan.narrowed)
 	if local := p.inspectAuthorizer(ctx); local.HasAuthorizer {
 		p.checkDefaultAccess(ctx, local.DeniesByDefault)
 	} else if source != nil {
@@ -280,15 +283,15 @@ func (p *planner) checkDefaultAccess(ctx context.Context, denies bool) {
 	theirs, isHidden, err := p.readAuthorizerConfigs(ctx)
 	switch {
 	case err != nil:
-		p.note("%s; compare that with the source, whose configs cannot be read: %v", ours, redact.Error(err))
+		p.note("%s; check that the source has the same value, because the mirror cannot read the source's configs: %v", ours, redact.Error(err))
 	case !config.HasAuthorizer(theirs):
 		if denies {
 			p.note("%s, but the source has no authorizer", ours)
 		}
 	case isHidden:
-		p.note("%s; compare that with the source, which sets the config and hides its value", ours)
+		p.note("%s; check that the source has the same value, because the source sets the config but hides its value", ours)
 	case config.AllowEveryoneIfNoACLFound.In(theirs) == denies:
-		p.note("%s, but it is %t in the source", ours, denies)
+		p.note("%s, but the config is %t in the source", ours, denies)
 	}
 }
 
@@ -320,13 +323,13 @@ func (p *planner) checkUsers(ctx context.Context) {
 	for c := range p.img.SCRAMCredentials() {
 		delete(users, c.Name)
 	}
-	p.noteList("SCRAM users cannot be copied; run `jocko user create` for these before the promotion", sortedKeys(users))
+	p.noteList("SCRAM users cannot be copied; run `jocko user create` for these users before the promotion", sortedKeys(users))
 }
 
 func (p *planner) checkQuotas(ctx context.Context) {
 	quotas, err := kadm.NewClient(p.view.client).DescribeClientQuotas(ctx, false, nil)
 	if err != nil {
-		p.note("quotas are not copied, and the source does not list them, which needs DESCRIBE_CONFIGS on the cluster")
+		p.note("quotas are not copied, and the source does not list them; for that, the mirror's user needs DESCRIBE_CONFIGS on the source cluster")
 	}
 	var entities []string
 	for _, q := range quotas {

@@ -83,18 +83,21 @@ type incident protocol.MirroredTopicRecordIncident
 func (i incident) Error() string {
 	switch i.Kind {
 	case protocol.MirrorDiverged:
-		return fmt.Sprintf("the source has diverged, and lacks records that the copy has before offset %d: %s", i.Offset, recopyAdvice)
+		return fmt.Sprintf("the source has diverged: it no longer has some records that the copy "+
+			"has before offset %d, so copying has stopped: %s", i.Offset, recopyAdvice)
 	case protocol.MirrorSkipped:
 		return fmt.Sprintf("the source deleted records within offsets %d-%d before they were copied, and the copy continued after them",
 			i.Offset, i.EndOffset-1)
 	case protocol.MirrorStale:
-		return fmt.Sprintf("the copy was behind for longer than delete.retention.ms, and may have missed tombstones or markers from offset %d on: %s",
+		return fmt.Sprintf("the copy was behind for longer than delete.retention.ms, "+
+			"and may have missed tombstones or transaction markers from offset %d on: %s",
 			i.Offset, verifyAdvice)
 	}
-	return fmt.Sprintf("the source has compacted offset %d, so the adopted log could not be compared with it: %s", i.Offset-1, verifyAdvice)
+	return fmt.Sprintf("the source has compacted offset %d, so the mirror could not check that "+
+		"the adopted local log matches the source: %s", i.Offset-1, verifyAdvice)
 }
 
-const verifyAdvice = "run `jocko mirror verify`, and then `jocko mirror dismiss`, or delete the local topic to copy it again"
+const verifyAdvice = "run `jocko mirror verify`; then accept the copy with `jocko mirror dismiss`, or delete the local topic to copy it again"
 
 func findIncident(r *protocol.MirroredTopicRecord, partition int32, kind int8) int {
 	return slices.IndexFunc(r.Incidents, func(i protocol.MirroredTopicRecordIncident) bool { return i.Partition == partition && i.Kind == kind })

@@ -168,7 +168,8 @@ func (p *promotion) noteOtherConsumers(ctx context.Context, view *sourceView, co
 		}
 	}
 	if len(active) > 0 {
-		p.Notes = append(p.Notes, "these groups are still active in the source, and no position of theirs in these topics is copied: "+health.Abbreviate(active, 20))
+		p.Notes = append(p.Notes, "these groups are still active in the source, "+
+			"and the mirror has copied no offsets of theirs for these topics: "+health.Abbreviate(active, 20))
 	}
 }
 
@@ -249,7 +250,8 @@ func (p *promotion) checkPendingCommits(ctx context.Context, view *sourceView, t
 	}
 	found := health.Findings{}
 	for _, id := range pending {
-		found.Add("group "+id, "it has committed offsets in a transaction that is still open in the source: end the transaction, or wait for its timeout")
+		found.Add("group "+id, "the group has committed offsets in a transaction that is "+
+			"still open in the source: end the transaction, or wait for its timeout")
 	}
 	return found.Lines()
 }
@@ -267,9 +269,9 @@ func (p *promotion) compareSource(ctx context.Context, before sourceState) (bloc
 	}
 	for id, g := range p.theirs.groups {
 		if g.hasMembers {
-			found.Add("group "+id, "it still has members in the source: stop them, and wait for their sessions to expire")
+			found.Add("group "+id, "the group still has members in the source: stop them, and wait for their sessions to expire")
 		} else if !maps.Equal(g.offsets, before.groups[id].offsets) {
-			found.Add("group "+id, "it still commits offsets in the source: stop its consumers")
+			found.Add("group "+id, "the group still commits offsets in the source: stop its consumers")
 		}
 	}
 	return append(found.Lines(), p.listUncopied()...)
@@ -383,7 +385,7 @@ func describeOffsetsAge(at time.Time) string {
 	if !at.IsZero() {
 		age = config.HumanDuration(time.Since(at)) + " ago"
 	}
-	return "group offsets were last read from the source " + age + ", so consumers repeat what they processed since"
+	return "group offsets were last read from the source " + age + ", so consumers will repeat the records that they have processed since then"
 }
 
 // finish copies the offsets and makes the topics writable.
@@ -470,7 +472,8 @@ func (p *promotion) noteDeniedWrites() {
 		}
 	}
 	if len(denials) > 0 {
-		p.Notes = append(p.Notes, "the source's ACLs deny these writes here too; if they only fence the source, delete them here after the promotion: "+
+		p.Notes = append(p.Notes, "ACLs that were copied from the source deny these writes in this cluster too; "+
+			"if they were only meant to stop writes to the source, delete them here after the promotion: "+
 			health.Abbreviate(denials, 20))
 	}
 }

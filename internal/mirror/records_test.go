@@ -163,7 +163,7 @@ func TestMissedTombstone(t *testing.T) {
 		produceSlowly(source, "t", "e=1")
 		local.Start()
 		settle()
-		local.expectState("degraded", "may have missed tombstones or markers from offset 4", health.MirrorIncomplete)
+		local.expectState("degraded", "may have missed tombstones or transaction markers from offset 4", health.MirrorIncomplete)
 		local.expectBlocked("may have missed tombstones")
 		local.mustDo(local.adm.DeleteTopic(t.Context(), "t"))
 		settle()
@@ -252,6 +252,6 @@ func TestAdoptionWithoutEvidence(t *testing.T) {
 		createCompacted(local, "t")
 		local.produce("t", "x=1", "y=1")
 		local.mirror(source, adopt)
-		local.expectBlocked("the adopted log could not be compared")
+		local.expectBlocked("could not check that the adopted local log matches")
 	})
 }

@@ -242,7 +242,7 @@ func (l *link) findFaults() map[health.Kind][]string {
 		return details
 	}
 	if r.Paused {
-		details[health.MirrorPaused] = []string{"`jocko mirror resume " + l.name + "` continues it"}
+		details[health.MirrorPaused] = []string{"`jocko mirror resume " + l.name + "` resumes the mirror"}
 		return details
 	}
 	if f := l.source.failure.Load(); f != nil && time.Since(f.since) > health.Patience {

@@ -65,10 +65,10 @@ func TestGroupOffsetsFollow(t *testing.T) {
 		source.commit("reset", "t", 1)
 		local.commit("moved", "t", 4)
 		local.Restart()
-		local.expectBlocked("further in this cluster than in the source: moved")
+		local.expectBlocked("higher offsets in this cluster than in the source: moved")
 		local.newClient(kgo.ConsumerGroup("moved"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 		settle()
-		expectText(t, local.do(protocol.MirrorPromote).Notes, "keep their own offsets: moved")
+		expectText(t, local.do(protocol.MirrorPromote).Notes, "does not overwrite their offsets: moved")
 		source.commit("reset", "t", 3)
 		settle()
 		for group, want := range map[string]int64{"reset": 1, "moved": 4, "excluded": 0} {
@@ -149,7 +149,7 @@ func TestSecuredClusters(t *testing.T) {
 		local.mustDo(local.adm.CreateACLs(t.Context(), allow("app", kadm.OpAll).Topics("own").Groups("g")))
 
 		_, err := local.try(protocol.MirrorCreate, withFile, from(local))
-		expectText(t, err, "only for the addresses that it lists")
+		expectText(t, err, "only to the addresses that the file lists")
 		_, err = local.try(protocol.MirrorCreate, from(source))
 		expectText(t, err, "--source-config")
 		plan, err := local.try(protocol.MirrorCreate, withFile, dryRun)
@@ -157,7 +157,7 @@ func TestSecuredClusters(t *testing.T) {
 		expectText(t, plan.Blockers, "needs READ", "needs DESCRIBE_CONFIGS", "needs DESCRIBE on the source cluster")
 		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpRead, kadm.OpDescribeConfigs).Topics("t")))
 		source.mustDo(source.adm.CreateACLs(t.Context(), allow("mirror", kadm.OpDescribe).Clusters()))
-		expectText(t, local.do(protocol.MirrorCreate, withFile).Notes, "before the promotion: mirror", "what they need: User:app")
+		expectText(t, local.do(protocol.MirrorCreate, withFile).Notes, "before the promotion: mirror", "principals need in this cluster: User:app")
 		expect(t, "ACLs", local.listACLs("app"), "[g own t]")
 		expect(t, "the wildcard ACL", local.listACLs("mirror"), "[t t t]")
 

@@ -90,13 +90,13 @@ func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy) {
 	resp, err := req.RequestWith(ctx, view.client)
 	for _, c := range copies {
 		if err != nil {
-			c.err = fmt.Errorf("cannot read its configs: %w", redact.Error(err))
+			c.err = fmt.Errorf("cannot read the topic's configs in the source: %w", redact.Error(err))
 			continue
 		}
 		at := slices.IndexFunc(resp.Resources, func(r kmsg.DescribeConfigsResponseResource) bool { return r.ResourceName == c.name })
 		switch {
 		case at < 0:
-			c.err = errors.New("the source does not return its configs")
+			c.err = errors.New("the source does not return the topic's configs")
 		case resp.Resources[at].ErrorCode == kerr.TopicAuthorizationFailed.Code:
 			c.err = lastingf("the mirror's user needs DESCRIBE_CONFIGS on the topic in the source")
 		case resp.Resources[at].ErrorCode != 0:
@@ -154,10 +154,10 @@ func (l *link) findFirstOffsets(ctx context.Context, set *settings, view *source
 
 // planAdoption returns an error unless the local topic can continue as the copy. Its leaders then compare the last batches.
 func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[protocol.TopicPartition]bounds) error {
-	advice := "delete it, or leave it out with --exclude"
+	advice := "delete the local topic, or leave it out with --exclude"
 	if c.name == "_schemas" {
-		advice = "the copied records need the source's schema IDs, so run `jocko topic delete _schemas` once the mirror exists, " +
-			"unless local records use the local schemas"
+		advice = "the copied records need the source's schema IDs, so run `jocko topic delete _schemas` on this " +
+			"cluster once the mirror exists, unless records in this cluster use the local schemas"
 	}
 	if other := local.img.MirroredTopic(c.local.ID); other != nil {
 		return lastingf("the local topic belongs to mirror %s: leave it out with --exclude", other.Mirror)
@@ -176,11 +176,12 @@ func (c *topicCopy) planAdoption(set *settings, local *inspection, source map[pr
 			return errNoLocalLeader
 		case p.End == 0:
 		case !isAdoptable:
-			return lastingf("a local topic of that name has records: %s; if the source began as its copy, use --adopt", advice)
+			return lastingf("a local topic of that name has records: %s; "+
+				"if the source's topic began as a copy of the local topic, as in a failback, use --adopt", advice)
 		case len(p.OpenTransactions) > 0:
-			return lastingf("the local topic has an open transaction, and is adopted when that ends")
+			return lastingf("the local topic has an open transaction; the mirror adopts the topic when the transaction ends")
 		case p.End > source[tp].end:
-			return lastingf("the local topic has records beyond the source's end: save what you need of them, and %s", advice)
+			return lastingf("the local topic has records beyond the source's end offset: save the records that you need, and then %s", advice)
 		case p.End <= source[tp].start && p.Start < p.End:
 			return lastingf("the local topic has no record in common with the source: %s", advice)
 		default:
@@ -223,7 +224,7 @@ func (c *topicCopy) isCurrent(img *metadata.Image) bool {
 		maps.Equal(c.mergeConfigs(img), img.Config(metadata.Resource{Type: metadata.TopicResource, Name: c.name}))
 }
 
-var errTopicChanged = errors.New("the local topic was changed at the same time")
+var errTopicChanged = errors.New("the local topic changed while the mirror was updating it")
 
 // decideTopic returns the records that bring a local topic up to date. It runs on the controller's goroutine.
 func (l *link) decideTopic(img *metadata.Image, c *topicCopy) ([]metadata.Record, error) {
@@ -291,17 +292,18 @@ func (s *settings) checkPromoted(ctx context.Context, img *metadata.Image, view 
 	for tp, b := range listBounds(ctx, view.client, view.listPartitions(selected)) {
 		ends[tp.Topic] += b.end
 	}
-	advice := fmt.Sprintf("`jocko mirror dismiss %[1]s TOPIC` to copy it again, or leave it out with `jocko mirror alter %[1]s --exclude`", s.Name)
+	advice := fmt.Sprintf("`jocko mirror dismiss %[1]s TOPIC` to copy the topic again, "+
+		"or leave the topic out with `jocko mirror alter %[1]s --exclude`", s.Name)
 	failed := make(map[string]error)
 	for _, promoted := range s.PromotedEnds {
 		if ends[promoted.Topic] > promoted.End {
-			failed[promoted.Topic] = lastingf("the source has records from after the promotion, which are not copied; "+
-				"if the local topic is unused, delete it and run %s", advice)
+			failed[promoted.Topic] = lastingf("the source has received records after the promotion, "+
+				"and they are not copied; if the local topic is unused, delete it and run %s", advice)
 		}
 	}
 	for _, name := range selected {
 		if img.Topic(name) == nil {
-			failed[name] = lastingf("it was promoted and then deleted here, but the source has it: run %s", advice)
+			failed[name] = lastingf("the topic was promoted and then deleted in this cluster, but the source still has it: run %s", advice)
 		}
 	}
 	return failed
