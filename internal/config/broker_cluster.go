@@ -19,7 +19,7 @@ var (
 	})}
 	ClusterListener = Text{declare(Brokers, Key{
 		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
-		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters it is the controller listener; a node that is only a broker takes the controllers' port or, if it may share a controller's host, its inter-broker port plus 1000. Such a broker, or a container, takes its inter-broker port plus 1234 if another node on its host needs the default.",
+		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093). With controller.quorum.voters, a controller uses its controller listener. A node that is only a broker then uses the controllers' port or, if it may share a controller's host, its inter-broker port plus 1000. If another node on the same host needs the default port, a broker-only node or a container uses its inter-broker port plus 1234.",
 	})}
 	ClusterAdvertisedHost = Text{declare(Brokers, Key{
 		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,

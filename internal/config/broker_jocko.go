@@ -17,7 +17,7 @@ var (
 	})}
 	ApplyFile = Text{declare(Brokers, Key{
 		Name: "apply.file", Type: TypeString, Null: true, JockoOnly: true,
-		Doc: "File of topics, users, ACLs and quotas that `jocko server` reads at each start. It applies the values that are new or have changed in the file, and is not ready until then.",
+		Doc: "File of topics, schemas, users, ACLs and quotas that `jocko server` reads at each start. The broker applies the values that are new or have changed in the file, and does not report itself as ready until they are applied.",
 	})}
 	AdminPprofEnable = Bool{declare(Brokers, Key{
 		Name: "admin.pprof.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,
@@ -25,11 +25,11 @@ var (
 	})}
 	SchemaRegistryListener = Text{declare(Brokers, Key{
 		Name: "schema.registry.listener", Type: TypeString, Default: "", Importance: Medium, JockoOnly: true,
-		Doc: "Port or host:port of the schema registry's REST API, usually 8081. Without a host, it uses that of its security listener. An empty value disables the registry.",
+		Doc: "Port or host:port of the schema registry's REST API, usually 8081. Without a host, the registry uses the host of the listener that schema.registry.security.listener.name selects. An empty value disables the registry.",
 	})}
 	SchemaRegistrySecurityListenerName = Text{declare(Brokers, Key{
 		Name: "schema.registry.security.listener.name", Type: TypeString, Null: true, JockoOnly: true,
-		Doc: "Name of the Kafka listener whose TLS settings and users the schema registry has. By default it is the strictest one: first by authentication, then by encryption.",
+		Doc: "Name of the Kafka listener whose TLS settings and users the schema registry uses. The default is the listener with the strictest authentication and, among equals, the strictest encryption.",
 	})}
 	ClientTelemetryOTLPEndpoint = Text{declare(Brokers, Key{
 		Name: "client.telemetry.otlp.endpoint", Type: TypeString, Null: true, Rule: httpURL,
@@ -55,7 +55,7 @@ var (
 	})}
 	TransactionFlushEnable = Bool{declare(Brokers, Key{
 		Name: "transaction.flush.enable", Type: TypeBoolean, Default: "true", JockoOnly: true,
-		Doc: "Whether a partition with one in-sync replica, as on a single broker, flushes each write of a transaction to disk before acknowledging it. Set it to false only for development: transactions are then faster on a slow disk, but a power failure can commit a part of one or leave it hanging, as in Kafka. `jocko dev` and the test kits default to false.",
+		Doc: "Whether a partition with one in-sync replica, as on a single broker, flushes each write of a transaction to disk before acknowledging it. Set it to false only for development. Transactions are then faster on a slow disk, but a power failure can commit only part of a transaction or leave a transaction hanging, as in Kafka. `jocko dev` and the test kits default to false.",
 	})}
 	MetricsGroupsMax = Int{declare(Brokers, Key{
 		Name: "metrics.groups.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,

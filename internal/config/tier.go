@@ -14,7 +14,7 @@ import (
 var (
 	_ = declare(Brokers, Key{
 		Name: "log.remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium, Mode: ClusterWide, JockoOnly: true,
-		Doc:     "The default of remote.storage.enable for topics that are not compacted, including existing ones. They stay tiered if it is turned off again.",
+		Doc:     "The default of the topic config remote.storage.enable. It applies to all topics that are not compacted, including existing ones. Topics that have become tiered stay tiered if you set it to false again.",
 		Preview: preview.TieredStorage,
 	})
 	_ = declare(Brokers, Key{
@@ -29,14 +29,14 @@ var (
 	})
 	RemoteFetchMaxWaitMs = Millis{declare(Brokers, Key{
 		Name: "remote.fetch.max.wait.ms", Type: TypeInt, Default: "500", Rule: atLeast(1), Importance: Medium, Mode: ClusterWide,
-		Doc:     "How long a fetch that has no other records waits for tiered storage, even if the client's limit is lower.",
+		Doc:     "How long a fetch waits for records from tiered storage if it has no other records to return. This applies even if the client's fetch.max.wait.ms is lower.",
 		Preview: preview.TieredStorage,
 	})}
 
 	RemoteStorageEnable = Bool{declare(Topics, Key{
 		Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.remote.storage.enable"}},
-		Doc:      "Whether old records may leave the brokers' disks, and are then read from remote.storage.url.",
+		Doc:      "Whether the topic uses tiered storage. Brokers may then evict old records from their disks, and read those records from the bucket at remote.storage.url.",
 		Preview:  preview.TieredStorage,
 	})}
 	LocalRetentionBytes = Bytes{declare(Topics, Key{
@@ -53,12 +53,12 @@ var (
 	})}
 	RemoteLogCopyDisable = Bool{declare(Topics, Key{
 		Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Doc:     "Whether a tiered topic stops evicting records from the disks. The backup still uploads them.",
+		Doc:     "Whether a tiered topic stops evicting records from the brokers' disks. The online backup still uploads the topic's records.",
 		Preview: preview.TieredStorage,
 	})}
 	RemoteLogDeleteOnDisable = Bool{declare(Topics, Key{
 		Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Doc:     "Permits remote.storage.enable=false for a tiered topic, which deletes the records that are only in the bucket.",
+		Doc:     "Whether remote.storage.enable may be set to false on a tiered topic. Turning tiering off deletes the records that are only in the bucket.",
 		Preview: preview.TieredStorage,
 	})}
 )

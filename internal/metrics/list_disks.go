@@ -81,7 +81,8 @@ var (
 	LogDirThrottle = diskSpace.gauge("jocko_log_dir_throttle_ratio", "",
 		"Producer throttling, from 0 to 1. At 1, only the disk's reserve is free.", "dir")
 	LogDirFullIn = diskSpace.gauge("jocko_log_dir_full_seconds", "",
-		"Time until the ceiling is reached at the last hour's growth rate, or +Inf if usage is not growing, or a disk with tiered topics is within its eviction limit.", "dir")
+		"Time until the ceiling is reached at the last hour's growth rate. "+
+			"It is +Inf if usage is not growing, or if the disk has tiered topics and is within its eviction limit.", "dir")
 	RetentionEarly = diskSpace.counter("jocko_retention_early_bytes_total", "",
 		"Bytes deleted early for this broker, because a topic exceeded its share (share) or a disk its ceiling (pressure).", "reason")
 	TopicShare = diskSpace.gauge("jocko_topic_share_bytes", "",

@@ -83,9 +83,9 @@ var (
 	SchemaRegistryRequests = schemaRegistry.counter("jocko_schema_registry_requests_total", "",
 		"Requests that this broker accepted for the schema registry, by HTTP status: 2xx, 4xx or 5xx.", "status")
 	SchemaRegistrySchemas = schemaRegistry.gauge("jocko_schema_registry_schemas", "",
-		"Schema IDs in use, including those of soft-deleted versions. Only the leader of _schemas has it.")
+		"Schema IDs in use, including those of soft-deleted versions. Only the leader of _schemas reports this metric.")
 	SchemaRegistrySubjects = schemaRegistry.gauge("jocko_schema_registry_subjects", "",
-		"Subjects, including soft-deleted ones. Only the leader of _schemas has it.")
+		"Subjects, including soft-deleted ones. Only the leader of _schemas reports this metric.")
 )
 
 const mirrors section = "Mirrors"
@@ -95,7 +95,7 @@ var (
 	MirrorLagRecords = mirrors.gauge("jocko_mirror_lag_records", "",
 		"Offsets that the source is known to have and that are not copied yet, in the partitions that this broker leads.", "mirror")
 	MirrorLagSeconds = mirrors.gauge("jocko_mirror_lag_seconds", "",
-		"Longest time since one of those partitions was known to be complete. It grows while the source is unavailable.", "mirror")
+		"Longest time since a mirrored partition that this broker leads was known to be complete. It grows while the source is unavailable.", "mirror")
 	MirrorBytes = mirrors.counter("jocko_mirror_copied_bytes_total", "",
 		"Bytes of records that this broker has copied from the source.", "mirror")
 	MirrorFailedPartitions = mirrors.gauge("jocko_mirror_failed_partitions", "",
@@ -107,11 +107,13 @@ const backup section = "Online backup"
 // The state of the online backup.
 var (
 	BackupAge = backup.gauge("jocko_backup_age_seconds", "",
-		"Age of the most outdated partition in the newest checkpoint. Every node with remote.storage.url reports it.").inPreview(preview.OnlineBackup)
+		"How far the online backup is behind: the age of the most outdated partition in the newest checkpoint. "+
+			"Every node with remote.storage.url reports this metric.").inPreview(preview.OnlineBackup)
 	BackupFailing = backup.gauge("jocko_backup_failing", "",
-		"1 if that age exceeds three intervals and 30 seconds, or if the backup cannot continue without an operator.").inPreview(preview.OnlineBackup)
+		"1 if jocko_backup_age_seconds exceeds both 30 seconds and three times backup.interval.ms, "+
+			"or if the backup cannot continue without an operator.").inPreview(preview.OnlineBackup)
 	BackupUploadedBytes = backup.counter("jocko_backup_uploaded_bytes_total", "",
-		"Bytes of records that this broker has uploaded.").inPreview(preview.OnlineBackup)
+		"Bytes of records that this broker has uploaded to the bucket.").inPreview(preview.OnlineBackup)
 	BackupRestoredBytes = backup.counter("jocko_backup_restored_bytes_total", "",
 		"Bytes of records that this broker has restored.").inPreview(preview.OnlineBackup)
 )
@@ -121,11 +123,13 @@ const tier section = "Tiered storage"
 // The state of tiered storage.
 var (
 	TierBytes = tier.gauge("jocko_tier_bytes", "kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes",
-		"Bytes that the bucket has of the tiered partitions that this broker leads, estimated.").inPreview(preview.TieredStorage)
+		"Estimated bytes in the bucket of the tiered partitions that this broker leads.").inPreview(preview.TieredStorage)
 	TierPendingOffsets = tier.gauge("jocko_tier_pending_offsets", "",
-		"Committed offsets of those partitions that are not uploaded, and so cannot be evicted.").inPreview(preview.TieredStorage)
+		"Committed offsets that are not uploaded yet, and so cannot be evicted, "+
+			"in the tiered partitions that this broker leads.").inPreview(preview.TieredStorage)
 	TierEvictedBytes = tier.counter("jocko_tier_evicted_bytes_total", "",
-		"Bytes that this broker has evicted because of disk usage, before local.retention.* would have.").inPreview(preview.TieredStorage)
+		"Bytes that this broker has evicted early because of disk usage, "+
+			"before they reached local.retention.ms or local.retention.bytes.").inPreview(preview.TieredStorage)
 	TierDownloadedBytes = tier.counter("jocko_tier_downloaded_bytes_total", "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchBytesPerSec",
 		"Bytes of records that this broker has downloaded for consumers.").inPreview(preview.TieredStorage)
 	TierDownloadErrors = tier.counter("jocko_tier_download_errors_total", "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchErrorsPerSec",
@@ -146,7 +150,7 @@ var (
 	PartitionLocalStart = perPartition.gauge("jocko_partition_local_log_start_offset", "",
 		"First offset of a tiered partition that is on this broker's disk.", "topic", "partition").inPreview(preview.TieredStorage)
 	PartitionTierSize = perPartition.gauge("jocko_partition_tier_bytes", "",
-		"Bytes that the bucket has of a tiered partition, estimated.", "topic", "partition").inPreview(preview.TieredStorage)
+		"Estimated bytes of a tiered partition in the bucket.", "topic", "partition").inPreview(preview.TieredStorage)
 	PartitionEnd = perPartition.gauge("jocko_partition_log_end_offset",
 		"kafka.log:type=Log,name=LogEndOffset,topic=*,partition=*",
 		"Log end offset of this broker's replica.", "topic", "partition")
