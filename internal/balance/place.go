@@ -138,8 +138,8 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 		}
 	}
 	if largest == nil {
-		return nil, fmt.Sprintf("too few brokers: all %d that are up and not cordoned, decommissioned or in maintenance "+
-			"have or will get a replica", len(p.available))
+		return nil, fmt.Sprintf("too few brokers: each of the %d available brokers already has or will get a replica (a "+
+			"broker is unavailable if it is down, cordoned, decommissioned or in maintenance)", len(p.available))
 	}
 	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s",
 		config.HumanBytes(q.Bytes), largest.describeAvailable(shorten)+afterOtherMoves)

@@ -186,8 +186,9 @@ func table() []api {
 			auditOrLog((*Broker).logFeatureUpdates),
 		serve((*Broker).describeCluster,
 			requires(toDescribeCluster, toDescribeTopic, toDescribeGroup).
-				filtered("only needed for authorized operations, and for the health, history, mirrors, backup and tiers that Jocko's tools request. "+
-					"Their schema registry requests need the ACLs of each subject's topic")).
+				filtered("only needed for authorized operations, and for the health, history, mirrors, "+
+					"backup and tiers that Jocko's tools request. "+
+					"Schema registry requests that the tools send through this API need the ACLs of each subject's topic")).
 			limitedInHandler("the schema registry limits the request that it may carry").
 			auditedInHandler(), // by the schema registry
 		serve((*Broker).describeProducers, requires(toReadTopic)).

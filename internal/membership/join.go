@@ -198,8 +198,8 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 		code := protocol.Error(resp.ErrorCode)
 		switch {
 		case code == 0 && !request.EmptyLog && (request.Restored || resp.Generation != request.Generation):
-			return JoinResult{}, fmt.Errorf("%w: the controller at %s is not part of this "+
-				"node's restore. See docs/operations/backup.md", errOtherGeneration, address)
+			return JoinResult{}, fmt.Errorf("%w: the controller at %s does not belong to the cluster that was "+
+				"restored together with this node. See docs/operations/backup.md", errOtherGeneration, address)
 		case code == 0:
 			result := JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied, address}
 			return result, m.adoptGeneration(resp.Generation)

@@ -78,8 +78,8 @@ func (n *Node) recordAdminAddress(addr string) error {
 		return nil
 	}
 	if err := vfs.WriteAtomic(n.env.FS, AdminAddressFile, []byte(addr)); err != nil {
-		return fmt.Errorf("the default port of admin.listener is in use, and the health check cannot learn another: %w. "+
-			"Set JOCKO_ADMIN_LISTENER", err)
+		return fmt.Errorf("the default port of admin.listener is in use, and the node cannot save its other "+
+			"port for the container's health check: %w. Set JOCKO_ADMIN_LISTENER to a free port", err)
 	}
 	return nil
 }

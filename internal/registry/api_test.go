@@ -343,7 +343,7 @@ func TestModes(t *testing.T) {
 
 	e.expectError("PUT /mode", `{"mode":"IMPORT"}`, 42205, "force")
 	e.expect("PUT /mode?force=true", `{"mode":"IMPORT"}`)
-	e.expectError("POST /subjects/orders/versions", body(`"int"`), 42205, "needs an id")
+	e.expectError("POST /subjects/orders/versions", body(`"int"`), 42205, "must give the schema's id")
 	e.expectError("POST /subjects/orders/versions", body(`"int"`, `"id":1`), 42205, "id 1")
 	e.expectError("POST /subjects/orders/versions", body(`"int"`, `"id":50,"version":2`), 42205, "Version 2")
 	for range 2 {

@@ -95,7 +95,7 @@ func negotiateContentType(accept []string) string {
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallSchemaRegistryResponse, error) {
 	if h.origins.Check(r) != nil || isRebinding(r) {
-		return nil, forbidden.errorf("A web page of another origin may not change schemas.")
+		return nil, forbidden.errorf("A web page from another origin is not allowed to change schemas.")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()

@@ -40,7 +40,7 @@ func (c *call) findVersion() (any, error) {
 // authorizeAfterMiss is authorize for a request that would have needed no permission if it had found a version.
 func (c *call) authorizeAfterMiss(op auth.Operation) error {
 	if err := c.authorize(op, c.subject); err != nil {
-		return forbidden.errorf("%v The schema differs from each version that this user may read.", err)
+		return forbidden.errorf("%v That permission is required because the schema matches no version that this user may read.", err)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (c *call) checkReadable(s *state, versions []*version) ([]*version, error) 
 		return versions, nil
 	}
 	_ = c.authorize(auth.Describe, versions[0].subject) // only for the audit log: the error would reveal the subject
-	return nil, forbidden.errorf("%s may not describe any topic that uses schema %s.", c.request.Principal, c.id)
+	return nil, forbidden.errorf("%s is not allowed to read schema %s, which requires DESCRIBE on a topic that uses the schema.", c.request.Principal, c.id)
 }
 
 func (c *call) describeSchema(selectVersions func(*state) ([]*version, error)) (schemaResponse, error) {
@@ -277,7 +277,7 @@ func (c *call) listReferrers() (any, error) {
 func (c *call) findVersionByMetadata() (any, error) {
 	keys, values := c.query["key"], c.query["value"]
 	if len(keys) != len(values) {
-		return nil, badRequest.errorf("The query needs one value for each key.")
+		return nil, badRequest.errorf("The query must have one value parameter for each key parameter.")
 	}
 	versions, err := c.listVisible(func(s *state) ([]*version, error) { return s.subjects[c.subject], nil })
 	if err != nil {

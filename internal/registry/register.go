@@ -121,13 +121,13 @@ func (c *call) checkNewVersion(ctx context.Context, n *candidate, subject *subje
 	d := n.definition
 	switch {
 	case subject.mode == importMode && n.ID <= 0:
-		return d, notPermitted.errorf("Subject %s is in IMPORT mode, in which a schema needs an id.", c.subject)
+		return d, notPermitted.errorf("Subject %s is in IMPORT mode, so the request must give the schema's id.", c.subject)
 	case subject.mode == importMode:
 		return d, nil // the other registry has checked it, and the unchanged text keeps its GUID
 	case subject.mode != readWrite:
 		return d, newReadOnly(c.subject)
 	case n.ID > 0:
-		return d, notPermitted.errorf("Subject %s is not in IMPORT mode, so a schema cannot choose its id.", c.subject)
+		return d, notPermitted.errorf("Subject %s is not in IMPORT mode, so the request must not give an id.", c.subject)
 	case n.Version > 0 && n.Version != nextNumber(subject.versions):
 		return d, invalidSchema.errorf("Version %d is not the subject's next version, %d.", n.Version, nextNumber(subject.versions))
 	}
@@ -209,7 +209,7 @@ func (s *state) assignID(requested int32, d *definition) (*entry, error) {
 		}
 	}
 	if s.highestID == math.MaxInt32 {
-		return nil, notPermitted.errorf("No schema id is left, because the id %d was imported.", s.highestID)
+		return nil, notPermitted.errorf("No schema id is left, because a schema was imported with the highest possible id, %d.", s.highestID)
 	}
 	e.id = s.highestID + 1
 	return e, nil

@@ -201,7 +201,8 @@ func (r *Registry) checkTopic() error {
 		return nil
 	}
 	if !slices.Equal(brokerconfig.CleanupPolicy.In(r.topicConfigs()), []string{"compact"}) {
-		return fmt.Errorf("retention would delete schemas; run `jocko topic alter %s --config cleanup.policy=compact`", Topic)
+		return fmt.Errorf("the topic's cleanup.policy is not compact, so retention would delete "+
+			"schemas; run `jocko topic alter %s --config cleanup.policy=compact`", Topic)
 	}
 	return nil
 }

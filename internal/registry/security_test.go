@@ -118,7 +118,7 @@ func TestACLs(t *testing.T) {
 				body(`"int"`, `"references":[{"name":"x","subject":"salaries-value","version":1}]`), 40301, "TOPIC:salaries")
 			for _, request := range []string{"POST " + moneyPath, "POST " + moneyPath + "/versions"} { // as for a Protobuf import
 				producer.expect(request, body(" "+moneySchema), `"id":1`)
-				producer.expectError(request, unusedMoney, 40301, "differs from each version")
+				producer.expectError(request, unusedMoney, 40301, "matches no version")
 				producer.expectError(request, body(strings.Replace(moneySchema, "long", "double", 1)), 40301)
 				producer.expectError(request, body(moneySchema, `"metadata":{"properties":{"a":"b"}}`), 40301)
 				stranger.expectError(request, body(moneySchema), 40301)

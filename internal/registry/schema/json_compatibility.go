@@ -509,7 +509,8 @@ func (c jsonComparison) compareDependencies(reader, writer *jsonObject) (found p
 		default:
 			change = "DEPENDENCY_ARRAY_CHANGED"
 		}
-		found.addAt(".", name, problemf(change, "the property depends on properties in the reader schema on which it does not in the writer schema"))
+		found.addAt(".", name, problemf(change, "the reader schema requires other properties whenever "+
+			"this property is present, but the writer schema does not require all of them"))
 	}
 	for _, name := range sortedKeys(reader.dependentSchemas) {
 		if w := writer.dependentSchemas[name]; c.spend(2) && w == nil {

@@ -137,8 +137,8 @@ func checkMovedFields(oneof []protoreflect.FieldNumber, writers map[protoreflect
 	if moved == nil || other == nil {
 		return nil
 	}
-	return problemf(name, "the reader schema's oneof has the fields %s and %s, but the writer schema can set both; "+
-		"move only a single field, and into a new oneof", moved.Name(), other.Name())
+	return problemf(name, "the reader schema has the fields %s and %s in one oneof, but the writer schema can set both; "+
+		"you can safely move only a single field, and only into a new oneof", moved.Name(), other.Name())
 }
 
 func (c protoComparison) compareFields(reader, writer protoreflect.FieldDescriptor) problems {

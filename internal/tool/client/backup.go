@@ -159,7 +159,7 @@ func DescribeUndo(ctx context.Context, adm Client, topics []string) (undos map[s
 	retention := config.HumanDuration(time.Duration(keptMs) * time.Millisecond)
 	undos = make(map[string]Undo)
 	for i, topic := range topics {
-		opening := fmt.Sprintf("For %s, `jocko backup restore --topic %s` brings back", retention, topic)
+		opening := fmt.Sprintf("For the next %s, `jocko backup restore --topic %s` brings back", retention, topic)
 		isExpectedToBeSaved := s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic)
 		var u Undo
 		switch ms := s.TopicsCompleteMs[i]; {

@@ -77,7 +77,8 @@ func PredictDefaultDeletions(ctx context.Context, adm Client, brokerID string, c
 	age := config.BackupRetentionMs.In(after)
 	if config.RemoteStorageURL.In(before) != "" && age < config.BackupRetentionMs.In(before) {
 		inBackup = "this deletes the checkpoints older than " + formatMillis(float64(age.Milliseconds())) +
-			", with the deleted topics and records that only they have. The deletion begins in a day, or with `jocko backup expire`"
+			", and with them the deleted topics and records that no newer checkpoint contains. " +
+			"The deletion begins in a day, or when you run `jocko backup expire`"
 	}
 	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after}, false), inBackup
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrNoBalancer means that the cluster ignored an operation.
-var ErrNoBalancer = errors.New("the cluster has no balancer: it is Apache Kafka")
+var ErrNoBalancer = errors.New("the cluster has no balancer, because it is Apache Kafka")
 
 // SendOperation sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
 // which it then performs with Kafka's requests.

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrRepairUnsupported means that a broker does not implement Jocko's repair extensions.
-var ErrRepairUnsupported = errors.New("repairs are not supported: it is Apache Kafka")
+var ErrRepairUnsupported = errors.New("repairs are not supported by this cluster, because it is Apache Kafka")
 
 // CorruptLog is a replica in which its broker has found corruption.
 type CorruptLog struct {

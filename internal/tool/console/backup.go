@@ -89,7 +89,8 @@ func sendBackupRequest(ctx context.Context, c *call, change protocol.UpdateFeatu
 	case err == nil, !errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return result, err
 	case isDryRun:
-		return nil, errors.New("the controller did not respond in time, perhaps because the bucket is slow; the command line waits longer")
+		return nil, errors.New("the controller did not respond in time, perhaps because the " +
+			"bucket is slow; use `jocko backup` on the command line, which waits longer")
 	}
 	return nil, errors.New("the controller did not respond in time, and may have begun the restore; repeating the restore is harmless")
 }

@@ -70,7 +70,7 @@ func (c *call) checkSchemaRead(ctx context.Context, subject string) error {
 	}
 	readable, err := c.keepReadable(ctx, []string{subject})
 	if err == nil && len(readable) == 0 {
-		return statusErrorf(http.StatusForbidden, "you may not describe the topic of this subject")
+		return statusErrorf(http.StatusForbidden, "you need the DESCRIBE permission on the topic of this subject")
 	}
 	return err
 }
@@ -79,7 +79,8 @@ func (c *call) checkSchemaRead(ctx context.Context, subject string) error {
 func (c *call) checkSchemaChange(subject string) error {
 	switch {
 	case !c.mayChangeSchemas():
-		return statusErrorf(http.StatusForbidden, "the console only reads an external registry, which cannot authorize its users")
+		return statusErrorf(http.StatusForbidden, "the console cannot change schemas in an external "+
+			"registry, because that registry cannot check the permissions of the console's users")
 	case subject == "":
 		return invalidf("the subject is missing")
 	}
@@ -181,7 +182,7 @@ func (c *call) findReadableVersion(ctx context.Context, id int, preferred string
 		return nil, err
 	}
 	if len(subjects) == 0 {
-		return nil, statusErrorf(http.StatusNotFound, "the schema with ID %d was deleted, or you may not see its subjects", id)
+		return nil, statusErrorf(http.StatusNotFound, "the schema with ID %d was deleted, or you lack the permission to see its subjects", id)
 	}
 	subject := subjects[max(slices.Index(subjects, preferred), 0)]
 	return &schemaLocation{subject, versions[subject]}, nil

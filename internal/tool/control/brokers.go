@@ -108,7 +108,7 @@ func (a *API) checkMajority() error {
 		}
 	}
 	if 2*len(missing) >= len(a.opt.Cluster.Brokers) {
-		return fmt.Errorf("this needs a majority of the brokers, but %s", strings.Join(missing, ", and "))
+		return fmt.Errorf("this call needs a majority of the brokers, but %s", strings.Join(missing, ", and "))
 	}
 	return nil
 }

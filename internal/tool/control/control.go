@@ -119,7 +119,8 @@ func (a *API) StartCluster(ctx context.Context) error {
 // ServeHTTP checks the token and serves a call.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+a.opt.Token)) != 1 {
-		respondWithError(w, http.StatusUnauthorized, "want the header Authorization: Bearer TOKEN, with the token that jocko dev has printed")
+		respondWithError(w, http.StatusUnauthorized, "the request needs the header "+
+			"Authorization: Bearer TOKEN, with the token that jocko dev printed at startup")
 		return
 	}
 	a.mux.ServeHTTP(w, r)

@@ -156,7 +156,7 @@ func (a *API) findLogEnd(t *metadata.Topic, partition int32) (int64, error) {
 			return n.LogEnd(t.Name, partition)
 		}
 	}
-	return 0, errors.New("it has no available leader")
+	return 0, errors.New("the partition has no available leader")
 }
 
 // checkNoRecords fails unless only markers and aborted records are between offset and end. Many clients never commit

@@ -119,7 +119,7 @@ func (a *API) moveLeader(r *http.Request, body leaderMove) (any, error) {
 		default:
 			return a.awaitMetadata(ctx, body.Topic)
 		}
-		return cmp.Or(err, fmt.Errorf("broker %d has not taken over; the leader is %d, and the ISR is %v", to, p.Leader, p.ISR))
+		return cmp.Or(err, fmt.Errorf("broker %d has not become the leader; the leader is %d, and the ISR is %v", to, p.Leader, p.ISR))
 	})
 	return p, err
 }

@@ -158,7 +158,8 @@ func (a *API) encode(ctx context.Context, adm client.Client, subject string, dat
 		encoded, err = encodeWithFirstMatch(encoders, []byte(text))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("it does not match the latest schema of the subject %s: %w. To store it without a schema, pass bytes", subject, err)
+		return nil, fmt.Errorf("the data does not match the latest schema of the subject %s: "+
+			"%w. To store the data without a schema, pass it as bytes", subject, err)
 	}
 	return encoded, nil
 }

@@ -73,8 +73,8 @@ func TestRecordsWithSchemas(t *testing.T) {
 			/apply {"schemas": [{"subject": "t-key", "type": "avro", "schema": "\"string\""}]}
 			/produce {"topic": "t", "key": "1", "value": {"id": 1}} => "key":""1"","key_base64":"AAAAAAICMQ==","key_schema_id":2
 			/produce {"topic": "t", "value": "{\"id\": 2}"} => "value":"{"id":2}","value_base64":"AAAAAAEE","value_schema_id":1
-			/produce {"topic": "t", "value": {"id": "x"}} => !cannot encode the value: it does not match the latest schema of the subject t-value
-			/produce {"topic": "t", "value": "tea"} => !To store it without a schema, pass bytes
+			/produce {"topic": "t", "value": {"id": "x"}} => !cannot encode the value: the data does not match the latest schema of the subject t-value
+			/produce {"topic": "t", "value": "tea"} => !To store the data without a schema, pass it as bytes
 			/produce {"topic": "t", "value_base64": "AAAAAAH/"}
 			/records {"topic": "t"} => "value":"{"id":1}"
 			/records {"topic": "t"} => "value":null,"value_base64":"AAAAAAH/","headers"

@@ -41,7 +41,7 @@ func (p *Plan) skipRestoring(topic string) bool {
 // noteSkipped records the fields of a topic that differ from the file, and that its mirror owns.
 func (p *Plan) noteSkipped(topic string, fields ...string) {
 	if len(fields) > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("skipped %s of topic %s, which follows the source of mirror %s",
+		p.Notes = append(p.Notes, fmt.Sprintf("skipped %s of topic %s, because mirror %s copies that from its source",
 			strings.Join(fields, ", "), topic, p.copies.Mirrored[topic]))
 	}
 }

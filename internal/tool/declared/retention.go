@@ -43,8 +43,8 @@ func (p *Plan) withholdRetentionChanges(ctx context.Context, edits, declared []T
 			t.Configs = maps.Clone(t.Configs)
 			maps.DeleteFunc(t.Configs, func(key, _ string) bool { return slices.Contains(client.RetentionConfigs, key) })
 			p.Withheld = append(p.Withheld, fmt.Sprintf(
-				"topic %s: the file's %s would delete records, and the current %s did not come from the file; "+
-					"correct the file, or run `jocko apply` on it to delete them",
+				"topic %s: the file's %s would delete records, and the current %s did not come from the "+
+					"file; correct the file or, to delete the records, run `jocko apply` with the file",
 				t.Name, strings.Join(joinSettings(withheld), ", "), strings.Join(setByHand, ", ")))
 		}
 		if len(t.Configs) > 0 {

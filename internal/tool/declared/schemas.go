@@ -131,7 +131,7 @@ func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bo
 func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema) error {
 	if len(entries) > 0 && registry.IsBuiltIn() && p.isCopy(registryTopic) {
 		if !p.skipRestoring(registryTopic) {
-			p.Notes = append(p.Notes, "skipped the schemas, which follow the source of mirror "+p.copies.Mirrored[registryTopic])
+			p.Notes = append(p.Notes, "skipped the schemas, because they are copied from the source of mirror "+p.copies.Mirrored[registryTopic])
 		}
 		return nil
 	}
@@ -250,7 +250,7 @@ func (s *plannedSchema) followsUnregistered() bool {
 func (s *plannedSchema) register(ctx context.Context, registry *schemaregistry.Client) error {
 	d, isResolved := s.definition()
 	if !isResolved || s.followsUnregistered() {
-		return errors.New("it depends on an entry that was rejected")
+		return errors.New("the schema depends on another schema in the file, which was rejected")
 	}
 	registered, err := registry.Register(ctx, s.Subject, d)
 	s.version = registered.Version

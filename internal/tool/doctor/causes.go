@@ -95,40 +95,55 @@ var adviceByKind = map[health.Kind]advice{
 	},
 	health.MirrorSourceDown: {
 		check: "mirrors", show: showMirrors,
-		fix: "Restore the source, the route to it or the credentials, and the mirror resumes. If the source is lost, promote with --force.",
+		fix: "Make the source reachable again, or correct the mirror's credentials. " +
+			"The mirror then resumes by itself. If the source is permanently lost, run `jocko mirror promote NAME --force`.",
 	},
-	health.MirrorIncomplete: {check: "mirrors", show: showMirrors, fix: "Remove the cause that the evidence names. The rest is still copied."},
-	health.MirrorLagging:    {check: "mirrors", show: showMirrors, fix: "Raise the mirror's rate limit, its quota in the source, or the bandwidth."},
-	health.MirrorPaused:     {check: "mirrors", show: showMirrors, fix: "Resume it before the source deletes records that are not copied yet."},
+	health.MirrorIncomplete: {
+		check: "mirrors", show: showMirrors,
+		fix: "Fix the problem that the evidence names. Meanwhile, the mirror keeps copying everything that the problem does not affect.",
+	},
+	health.MirrorLagging: {
+		check: "mirrors", show: showMirrors,
+		fix: "Raise the mirror's --rate-limit, the quota of the mirror's user in the source, or the bandwidth between the clusters.",
+	},
+	health.MirrorPaused: {
+		check: "mirrors", show: showMirrors,
+		fix: "Run `jocko mirror resume NAME` before the source deletes records that are not copied yet.",
+	},
 	health.MirrorSkipped: {
-		check: "mirrors", show: showMirrors, fix: "Neither cluster has those records. `jocko mirror dismiss` removes this notice.",
+		check: "mirrors", show: showMirrors,
+		fix: "Those records are lost: neither cluster has them. `jocko mirror dismiss NAME` removes this notice.",
 	},
 	health.BackupFailing: {
 		check: "brokers", show: showBackup,
-		fix: "Remove the cause that the evidence names, and the backup catches up. Every node needs the same remote.storage.url, " +
-			"and credentials for it. If the cluster was copied or restored, or the bucket was emptied, run `jocko backup reset`.",
+		fix: "Fix the problem that the evidence names, and the backup catches up by itself. " +
+			"Every node needs the same remote.storage.url, and credentials for that bucket. " +
+			"If the cluster was cloned or restored from an offline backup, or the bucket was emptied, run `jocko backup reset`.",
 	},
 	health.TierUploadFailing: {
 		check: "brokers", show: showBackup,
-		fix: "Remove the cause that the evidence names. Until then nothing more is evicted, and tiered topics keep all new records on the disks until they expire.",
+		fix: "Fix the problem that the evidence names. Until uploads work again, " +
+			"tiered topics keep all new records on the brokers' disks for their whole retention, so the disks may fill up.",
 	},
 	health.TierUnreadable: {
 		check: "brokers", show: showBackup,
-		fix: "Restore the bucket, its URL or the object that the evidence names, and consumers continue. If an object is lost permanently, " +
-			"`jocko backup accept-loss TOPIC` gives up only its records.",
+		fix: "Make the bucket reachable, correct its URL, or put back the object that the evidence names. Consumers then continue. " +
+			"If an object is lost permanently, `jocko backup accept-loss TOPIC` lets consumers skip that object's records.",
 	},
 	health.RestoreFailing: {
 		check: "brokers", show: showBackup,
-		fix: "Remove the cause that the evidence names, and the restore continues. If an object is lost, repeat `jocko backup restore` " +
-			"with --accept-loss, or with --cancel and then with an earlier --at.",
+		fix: "Fix the problem that the evidence names, and the restore continues by itself. If an object is lost, " +
+			"repeat `jocko backup restore` with --accept-loss. Or stop the restore with --cancel, and restore an earlier checkpoint with --at.",
 	},
 	health.DeclaredNotApplied: {
 		check: "brokers",
-		fix:   "Remove the cause that the evidence names, or correct apply.file or KAFKA_CREATE_TOPICS and restart the brokers in turn.",
+		fix: "Fix the problem that the evidence names. If the mistake is in apply.file or " +
+			"KAFKA_CREATE_TOPICS, correct it and restart the brokers one at a time.",
 	},
 	health.DeclaredDiffers: {
 		check: "brokers", show: "jocko apply --help",
-		fix: "A restart applies only what has changed in the file. Update the file, or enforce all of it with `jocko apply`.",
+		fix: "Update the brokers' apply.file to match the cluster, or run `jocko apply` with that file to make the " +
+			"cluster match the file. A restart applies only the values that have changed in the file.",
 	},
 	health.RecordsLost: {
 		check: "corruption", show: "jocko records trim --help",

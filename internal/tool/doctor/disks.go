@@ -160,10 +160,10 @@ func describeRelief(d *forecast.Disk) string {
 	case cause == retention.OpenTransaction:
 		return "End the open transaction in topic " + d.Status.CauseTopic + ", which `jocko txn list` shows."
 	case cause == retention.PendingUpload:
-		return "Restore the uploads of tiered topic " + d.Status.CauseTopic + ": check the bucket with `jocko backup status`, the controller " +
-			"and the bandwidth. Growing the disk gains time."
+		return "Fix the uploads of tiered topic " + d.Status.CauseTopic + ": check the bucket with `jocko backup " +
+			"status`, and check the controller and the bandwidth to the bucket. Growing the disk gains time."
 	case cause == retention.ProtectedTopic && d.Status.Protection == retention.Tiered:
-		return "Let topic " + d.Status.CauseTopic + " evict again with remote.log.copy.disable=false, or grow the disk."
+		return "Set remote.log.copy.disable=false on topic " + d.Status.CauseTopic + ", so that its old records leave the disk again, or grow the disk."
 	case cause == retention.ProtectedTopic && (d.Status.Protection == retention.InfiniteRetention || d.Status.Protection == retention.LongRetention):
 		return relieveDisk + tierInstead
 	case cause == retention.MinRetention:

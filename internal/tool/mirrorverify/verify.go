@@ -175,13 +175,13 @@ func (c *comparison) compare(ctx context.Context) error {
 	if c.isPromoted {
 		rest := c.source.slice(c.mirror.end, c.source.stable)
 		if e := rest.peek(ctx); e.offset != exhausted {
-			r.addDifference(e.offset, "the source has records from here on that the promoted topic lacks")
+			r.addDifference(e.offset, "the promoted topic lacks the source's records from this offset on")
 		}
 		if rest.err != nil {
 			return rest.err
 		}
 	} else if c.mirror.end > c.source.end {
-		r.addDifference(c.source.end, fmt.Sprintf("the source ends here, but the mirror at %d", c.mirror.end))
+		r.addDifference(c.source.end, fmt.Sprintf("the source ends at this offset, but the mirror ends at %d", c.mirror.end))
 	}
 	c.source = c.source.slice(r.From, r.To)
 	c.mirror = c.mirror.slice(r.From, r.To)
@@ -264,7 +264,7 @@ func (c *comparison) resolveUnmatched(ctx context.Context, from int64) error {
 		}
 	}
 	for _, u := range c.unmatched {
-		c.result.addDifference(u.offset, "only the "+u.holder.side.name+" has this record, and it is the last one of its key")
+		c.result.addDifference(u.offset, "only the "+u.holder.side.name+" has this record, which is the latest record of its key")
 	}
 	clear(c.unmatched)
 	return nil

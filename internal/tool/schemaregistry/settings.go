@@ -116,7 +116,7 @@ func (c *Client) CheckSet(ctx context.Context, s *Setting, subject, value string
 			return err
 		}
 		if subject == "" && len(subjects) > 0 || slices.Contains(subjects, subject) {
-			return fmt.Errorf("the mode %s must be forced, because there are schemas", modeImport)
+			return fmt.Errorf("the mode %s must be forced (--force), because schemas already exist", modeImport)
 		}
 	}
 	return c.checkPermission(ctx, subject, kmsg.ACLOperationAlterConfigs)
