@@ -33,9 +33,10 @@ func newApply() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Create and alter the topics, schemas, users, ACLs and quotas of a file",
-		Long: `Make the cluster have what a YAML file declares, and print the changes. No resource is deleted.
-A change that deletes records, such as a shorter retention, has a warning and, on a terminal, a prompt.
-The cluster validates all changes before the first is made. For FILE, - is standard input.
+		Long: `Create and alter resources so that the cluster matches a YAML file, and print the changes. The
+command deletes no resource. If a change would delete records, as a shorter retention does, the
+command warns and, on a terminal, prompts. The cluster validates all changes before the first change
+is made. If FILE is -, the command reads standard input.
 
   topics:
     - name: orders
@@ -60,9 +61,10 @@ The cluster validates all changes before the first is made. For FILE, - is stand
       limits:
         consumer_byte_rate: 10MB
 
-A password is ${env:VARIABLE}, ${file:PATH:KEY} or ${dir:PATH:FILE}. To see whether it has changed,
-the command logs in as that user. If the listener has no SCRAM, it warns and leaves the password
-of an existing user as it is, unless you add --set-passwords.
+Write a password as ${env:VARIABLE}, ${file:PATH:KEY} or ${dir:PATH:FILE}. To check whether a
+password has changed, the command logs in as that user. If the listener does not offer SCRAM, the
+command cannot check, so it warns and keeps an existing user's password. Add --set-passwords to set
+the password anyway.
 
 --timeout applies to each request.`,
 		Example: `  jocko apply cluster.yaml --dry-run
@@ -214,9 +216,11 @@ func newExport() *cobra.Command {
 		Use:   "export",
 		Short: "Write a cluster's topics, schemas, users, ACLs and quotas as a file for jocko apply",
 		Long: `Write the topics, schemas, users, ACLs and quotas of any Kafka cluster to standard output, in the
-format of jocko apply. It omits internal topics, inherited configs, and passwords, which no cluster
-reveals. If the cluster hides one of these kinds, or has an ACL that can never match, it writes the
-rest, names what is missing, and exits with 3.`,
+format of jocko apply. The output omits internal topics, inherited configs, and passwords, which no
+cluster reveals.
+
+If the cluster does not list one of these kinds of resource, or has an ACL that can never match, the
+command writes the rest, names what is missing, and exits with 3.`,
 		Example: "  jocko export > cluster.yaml",
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -24,8 +24,9 @@ func newBackup() *cobra.Command {
 		cmd.Args = cobra.MatchAll(checkURLSyntax, cmd.Args)
 	}
 	cmd := commandGroup("backup", "Check the online backup of a running cluster, and restore topics from it", commands...)
-	cmd.Long = `The online backup continuously copies a running cluster to the bucket or directory at its
-remote.storage.url. To copy the directories of stopped nodes instead, see jocko offline-backup.`
+	cmd.Long = `The online backup continuously copies a running cluster to the bucket or directory that the config
+remote.storage.url names. A checkpoint is a state of the cluster in that backup that you can
+restore. To copy the directories of stopped nodes instead, see jocko offline-backup.`
 	cmd.SetFlagErrorFunc(explainMovedFlag)
 	cmd.AddCommand(&cobra.Command{
 		Use: "create", Hidden: true, DisableFlagParsing: true,

@@ -26,9 +26,12 @@ import (
 )
 
 const bucketHelp = `URL defaults to the remote.storage.url of the cluster at --bootstrap. With a URL, the command needs
-no cluster. The command itself reads the bucket, with the credentials of AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role. A file URL must be readable on this host.
-Those credentials go to the endpoint that the cluster names, so give a URL unless you trust it.`
+no cluster. The command reads the bucket directly, with the credentials in AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY, in ~/.aws/credentials, or of an IAM role. A file URL must be readable on this
+host.
+
+Without a URL, the command uses your credentials at whichever endpoint the cluster names. Give a URL
+if you do not trust the cluster.`
 
 // smallestTimeMs separates the numbers of checkpoints from times in Unix milliseconds. It is a time in 2001, and no backup has that
 // many checkpoints.
@@ -42,7 +45,7 @@ type checkpointFlags struct {
 
 func (f *checkpointFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.backup, "backup", "", "the backup's `ID`, if several clusters have written to the bucket")
-	cmd.Flags().Func("at", "the checkpoint with a number, or the last one up to a time, as `N|TIME` (default: the newest)", f.parseAt)
+	cmd.Flags().Func("at", "select a checkpoint by its number, or the last one up to a time, as `N|TIME` (default: the newest)", f.parseAt)
 }
 
 func (f *checkpointFlags) parseAt(text string) (err error) {
@@ -231,14 +234,14 @@ func printBucketBackup(w io.Writer, b bucketBackup) error {
 		b.Checkpoint, formatCheckpointTime(b.TimeMs))
 	switch {
 	case len(b.ReleasedBy) > 0 && len(b.NeededBy) > 0:
-		fmt.Fprintf(w, "Backup %s no longer needs this one. Delete this one only if you will not restore from backup %s, which refers to it.\n",
+		fmt.Fprintf(w, "Backup %s no longer needs this backup. Delete this backup only if you will not restore from backup %s, which still refers to it.\n",
 			oneLine(strings.Join(b.ReleasedBy, ", ")), oneLine(strings.Join(b.NeededBy, ", ")))
 	case len(b.ReleasedBy) > 0:
-		fmt.Fprintln(w, "No later backup needs this one any longer. It does not expire: unless you want to restore from it, "+
-			"delete the directories with its ID below checkpoints/ and records/.")
+		fmt.Fprintln(w, "No later backup needs this backup any longer, and it does not expire. "+
+			"Unless you want to restore from it, delete the directories with its ID below checkpoints/ and records/.")
 	default:
 		for _, id := range b.NeededBy {
-			fmt.Fprintf(w, "Needed by backup %s for older records of tiered topics: do not delete it.\n", oneLine(id))
+			fmt.Fprintf(w, "Needed by backup %s for older records of tiered topics: do not delete this backup.\n", oneLine(id))
 		}
 	}
 	var rows [][]string
@@ -325,7 +328,7 @@ func findSuccessors(cmd *cobra.Command, backups []*archive.Backup) (s successors
 	for _, b := range backups {
 		c, err := new(checkpointFlags).read(cmd, b)
 		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("backup %s may need the others: %w", b.ID, err))
+			failed = errors.Join(failed, fmt.Errorf("cannot read backup %s, which may still need objects of the other backups: %w", b.ID, err))
 			continue
 		}
 		for _, id := range c.Predecessors {
@@ -384,8 +387,10 @@ func newBackupVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [URL]",
 		Short: "Check that a backup is intact",
-		Long: `Download a checkpoint of the online backup and the deleted topics before it, and check every
-checksum. A missing or corrupt object is an error. A partition that is late is only listed.
+		Long: `Download a checkpoint of the online backup, and the topics that were deleted before that checkpoint,
+and check every checksum. A missing or corrupt object is an error. A partition whose upload was
+behind at the checkpoint is listed as late, but is not an error.
+
 Without URL and --backup, the command verifies the cluster's current backup.
 
 ` + bucketHelp,
@@ -438,9 +443,12 @@ func newBackupExport() *cobra.Command {
 		Use:   "export [URL]",
 		Short: "Write a backup's topics, users, ACLs and quotas as a file for jocko apply",
 		Long: `Write the topics, users, ACLs and quotas of an online backup to standard output, in the format of
-jocko apply. After a restore, it supplies the users, the ACLs on the cluster and the original topic
-configs. Add the passwords, which no backup has. It omits the numbers of replicas, so that it fits a
-cluster of any size. Without URL and --backup, it reads the cluster's current backup.
+jocko apply. Apply the file after a restore to add what the restore leaves out: the users, the ACLs
+on the cluster and the original topic configs. Add the users' passwords to the file first, because
+an online backup does not contain them. The file omits replication factors, so that it fits a
+cluster of any size.
+
+Without URL and --backup, the command reads the cluster's current backup.
 
 ` + bucketHelp,
 		Example: `  jocko backup export > cluster.yaml

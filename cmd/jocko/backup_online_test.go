@@ -132,7 +132,7 @@ func TestRestoreIsFollowed(t *testing.T) {
 
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(2*time.Second, interrupt)
-		run(ctx, restore, "waiting: orders-0.*error: detached; the restore continues")
+		run(ctx, restore, "waiting: orders-0.*error: stopped waiting; the restore continues")
 
 		var following sync.WaitGroup
 		following.Go(func() { run(t.Context(), restore, "error: topics were canceled.*orders") })

@@ -35,19 +35,24 @@ func newBackupRestore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore [URL]",
 		Short: "Restore topics into a running cluster",
-		Long: `Restore topics and their group offsets from the online backup into a running cluster. Select them
-with --topic or --all. Records keep their offsets, and nothing is overwritten. The brokers read URL,
-by default their remote.storage.url, with their own credentials. Any other URL must be in their
-remote.storage.restore.urls. Clients do not see a topic until it is complete.
+		Long: `Restore topics and their group offsets from the online backup into a running cluster. Select the
+topics with --topic or --all. Records keep their offsets, and nothing is overwritten. Clients do not
+see a topic until it is completely restored.
 
-Run it with --dry-run first. The plan names the groups that you must stop, and the Kafka Streams
-applications that must delete their local state.
+URL defaults to the brokers' remote.storage.url. Any other URL must be listed in the config
+remote.storage.restore.urls. The brokers read the bucket with their own credentials.
 
-If a producer has created a deleted topic again, add --replace. The cluster then backs the existing
-topic up, deletes it, and restores the earlier one in its place.
+Run the command with --dry-run first. The plan names the groups that you must stop, and the Kafka
+Streams applications whose local state you must delete.
 
-Ctrl-C only stops waiting: run the same command to wait again, or add --cancel to stop the work.
-The exit code is 1 if nothing was restored, and 3 if a restored topic is incomplete or inexact.`,
+If a producer has created a deleted topic again, add --replace. The cluster then backs up the new
+topic, deletes it, and restores the earlier topic in its place.
+
+The restore continues after Ctrl-C. Run the same command to wait again, or add --cancel to stop the
+restore.
+
+The exit code is 1 if nothing was restored. It is 3 if a restored topic lacks records or is inexact,
+which means that its records and group offsets may not all be from the same moment.`,
 		Example: `  jocko backup restore --topic orders
   jocko backup restore --topic orders --replace
   jocko backup restore --topic orders --as orders-before --at 2h
@@ -58,12 +63,12 @@ The exit code is 1 if nothing was restored, and 3 if a restored topic is incompl
 	f := cmd.Flags()
 	f.StringSliceVar(&o.change.Topics, "topic", nil, "restore the topic with this `name` or ID (repeatable)")
 	f.BoolVar(&o.all, "all", false, "restore all topics, and the ACLs, quotas and group configs")
-	f.StringVar(&o.change.NewName, "as", "", "restore the only topic under another `name`")
+	f.StringVar(&o.change.NewName, "as", "", "restore the topic under another `name`; needs exactly one --topic")
 	f.BoolVar(&o.change.Replace, "replace", false, "back up and delete an existing topic of the same name")
 	f.BoolVar(&o.change.SkipExisting, "skip-existing", false, "skip the topics that exist and have had records")
-	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the retention limits, which may delete restored records at once")
-	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "begin each partition after its last missing or corrupt object")
-	f.BoolVar(&o.change.IgnoreSpace, "ignore-space", false, "restore although the disks may fill up, or delete other topics' records early")
+	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the original retention limits, which may delete restored records at once")
+	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "drop each partition's records up to its last missing or corrupt object, and restore the rest")
+	f.BoolVar(&o.change.IgnoreSpace, "ignore-space", false, "restore even if the disks may fill up, or brokers may delete other topics' records early")
 	f.BoolVar(&o.detach, "detach", false, "start the restore without waiting for it")
 	f.BoolVar(&o.cancel, "cancel", false, "stop the restore, and delete the topics that it has not completed")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all")
@@ -113,7 +118,7 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	default:
 		err = o.await(cmd, r)
 		if cmd.Context().Err() != nil {
-			return errors.New("detached; the restore continues. Run the same command to wait again, or add --cancel to stop it")
+			return errors.New("stopped waiting; the restore continues. Run the same command to wait again, or add --cancel to stop the restore")
 		}
 		err = errors.Join(err, r.reportOutcome(out))
 	}
@@ -249,7 +254,7 @@ func (r *restoreResult) listInexact() []string {
 func (o *backupRestore) await(cmd *cobra.Command, r *restoreResult) error {
 	wire, err := o.conn.open(cmd.Context())
 	if err != nil {
-		return fmt.Errorf("the restore continues, but cannot be followed: %w", err)
+		return fmt.Errorf("the restore continues, but this command cannot show its progress: %w", err)
 	}
 	defer wire.Close()
 	w := newRestoreWatch(cmd.ErrOrStderr(), r, o.conn.timeout)
@@ -264,7 +269,7 @@ func (o *backupRestore) await(cmd *cobra.Command, r *restoreResult) error {
 		err := o.conn.call(cmd.Context(), wire, w.poll)
 		delay = min(max(pollInterval, 3*time.Since(start)), 10*pollInterval)
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
-			return fmt.Errorf("the restore continues, but cannot be followed: %w", err)
+			return fmt.Errorf("the restore continues, but this command cannot show its progress: %w", err)
 		}
 		if err != nil && cmd.Context().Err() == nil {
 			w.settledSince = time.Time{}
@@ -348,9 +353,9 @@ func (w *restoreWatch) printOnce(note string) {
 }
 
 const failedRestoreAdvice = `These topics stay hidden from clients. Do one of the following:
-  - Put the objects back, and the restore continues.
+  - Put the missing or corrupt objects back in the bucket. The restore then continues.
   - Repeat the command with --accept-loss, which drops each partition's records up to its last bad object.
-  - Repeat it with --cancel, and then with --at and an earlier checkpoint.`
+  - Repeat the command with --cancel, and then restore an earlier checkpoint with --at.`
 
 // reportOutcome prints what was restored, and returns an error for the rest.
 func (r *restoreResult) reportOutcome(w io.Writer) error {
@@ -370,7 +375,7 @@ func (r *restoreResult) reportOutcome(w io.Writer) error {
 		}
 	}
 	if restored > 0 {
-		fmt.Fprintf(w, "%s restored. A client that has kept a position or local state from before must discard it.\n", count(restored, "topic"))
+		fmt.Fprintf(w, "%s restored. Clients must discard any offsets or local state that they kept from before the restore.\n", count(restored, "topic"))
 		r.printRetention(w)
 	}
 	incomplete := listFailure("the restore is incomplete", slices.Concat(lost, r.listInexact()))
@@ -394,5 +399,5 @@ func (r *restoreResult) printRetention(w io.Writer) {
 			commands = append(commands, fmt.Sprintf("jocko config set topic %s %s", t.Topic, strings.Join(t.Retention, " ")))
 		}
 	}
-	printPhrases(w, "Retention is unlimited. To set the original limits, which delete older records", commands)
+	printPhrases(w, "Retention is unlimited on the restored topics. These commands set the original limits, which delete older records", commands)
 }

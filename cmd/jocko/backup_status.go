@@ -23,8 +23,10 @@ func newBackupStatus() *cobra.Command {
 		Use:   "status",
 		Short: "Show the online backup's age and cost, and running restores",
 		Long: `Show the state of the online backup (off, starting, ok or failing), and the restores in progress.
-The age is that of the most outdated partition: a restore may lack records that are more recent.
-The requests are the writes and listings of a month at the recent rate.`,
+
+Age is how far the most outdated partition's backup is behind, so a restore may lack the records of
+that much time. A topic is late if one of its partitions was not completely uploaded at the last
+checkpoint. Requests estimates the writes and listings per month in the bucket, at the recent rate.`,
 		Example:           `  jocko backup status --watch`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -56,11 +58,12 @@ func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
 		fmt.Fprintln(w, "To turn the backup on, set remote.storage.url on every node.")
 	} else {
 		field("Backup", s.BackupID)
-		field("Schedule", fmt.Sprintf("every %s, kept for %s", duration(s.IntervalMs), duration(s.RetentionMs)))
+		field("Schedule", fmt.Sprintf("a checkpoint every %s, kept for %s", duration(s.IntervalMs), duration(s.RetentionMs)))
 	}
 	if s.GraceUntilMs > 0 {
-		field("Warning", fmt.Sprintf("backup.retention.ms was lowered from %s, and older checkpoints will be deleted at %s. "+
-			"To keep them, raise it again. To delete them now, run `jocko backup expire`.", duration(s.GraceRetentionMs), timeOrDash(s.GraceUntilMs)))
+		field("Warning", fmt.Sprintf("backup.retention.ms was lowered from %s, and older checkpoints will "+
+			"be deleted at %s. To keep them, raise backup.retention.ms again. To delete them now, "+
+			"run `jocko backup expire`.", duration(s.GraceRetentionMs), timeOrDash(s.GraceUntilMs)))
 	}
 	if s.State != client.BackupOff && s.Checkpoint > 0 {
 		field("Checkpoint", fmt.Sprintf("%d at %s", s.Checkpoint, formatCheckpointTime(s.CheckpointMs)))
@@ -120,9 +123,11 @@ func newBackupCheckpoint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "checkpoint",
 		Short: "Bring the online backup up to date now",
-		Long: `Upload the newest records and write a checkpoint now, for example before a risky change. If a fault
-makes the checkpoint inexact, or some partitions are still late after about a minute, the command
-names them and exits with 1. The uploads continue, so you can repeat it.`,
+		Long: `Upload the newest records and write a checkpoint now, for example before a risky change.
+
+The command names the problem and exits with 1 if some partitions are still not uploaded after about
+a minute, or if a fault makes the checkpoint inexact (not all from the same moment). The uploads
+continue, so you can repeat the command.`,
 		Example:           `  jocko backup checkpoint`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -158,8 +163,9 @@ func warnOfTieredTopics(cmd *cobra.Command, conn *connection) error {
 	return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		tiers, err := client.DescribeTiers(ctx, adm)
 		if len(tiers) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the older records of %s stay only in the previous backup, if the bucket still has it: "+
-				"do not delete it while `jocko backup list` shows it as needed\n", count(len(tiers), "tiered topic"))
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the older records of %s stay only in the previous backup, "+
+				"if the bucket still has that backup: do not delete the previous backup while `jocko backup list` shows it as needed\n",
+				count(len(tiers), "tiered topic"))
 		}
 		return err
 	})
@@ -172,11 +178,15 @@ func newBackupReset() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset",
 		Short: "Begin a new online backup beside the current one",
-		Long: `Begin a backup with a new ID, and upload everything again. This is needed after the bucket was
-emptied or replaced, and after the cluster was copied, recovered or restored from an offline backup.
-The previous backup can still be restored. It no longer expires, and stays until you delete it.
-Tiered topics are not uploaded again: their older records stay in the previous backup, so keep it
-while jocko backup list shows it as needed.`,
+		Long: `Begin a backup with a new ID, and upload everything again. Use this command after the bucket was
+emptied or replaced, or after the cluster was cloned, recovered with jocko cluster recover, or
+restored from an offline backup.
+
+You can still restore from the previous backup. That backup no longer expires, and stays in the
+bucket until you delete it.
+
+Tiered topics are not uploaded again. Their older records stay in the previous backup, so keep that
+backup while jocko backup list shows it as needed.`,
 		Example:           `  jocko backup reset`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -192,7 +202,7 @@ while jocko backup list shows it as needed.`,
 				return backupChange{Result: client.ResultPlanned}.print(cmd, format, "a new backup would begin, and upload everything again")
 			}
 			describeLoss := func(w io.Writer) (string, error) {
-				fmt.Fprintln(w, "The current backup can never be continued. Until the new one is complete, newer records have no backup.")
+				fmt.Fprintln(w, "The cluster can never write to the current backup again. Until the new backup is complete, newer records have no backup.")
 				return "Begin a new backup, and upload everything again?", nil
 			}
 			if err := confirmation.confirm(cmd, describeLoss); err != nil {
@@ -203,7 +213,8 @@ while jocko backup list shows it as needed.`,
 				return err
 			}
 			text := fmt.Sprintf("backup %s has begun; the previous one stays in the bucket until you delete it", r.BackupId)
-			if pending := listFailure("it has no complete checkpoint yet, and keeps trying (see `jocko backup status`)", r.Blockers); pending != nil {
+			if pending := listFailure("the new backup has no complete checkpoint yet, "+
+				"and the cluster keeps trying (see `jocko backup status`)", r.Blockers); pending != nil {
 				text += "\n" + pending.Error()
 			}
 			return backupChange{BackupID: r.BackupId, Result: "reset", Late: r.Blockers}.print(cmd, format, text)
@@ -232,7 +243,7 @@ func printExpiry(w io.Writer, e expiry) error {
 	if e.Checkpoints == 0 {
 		fmt.Fprintln(w, "No checkpoint is older than backup.retention.ms.")
 	} else {
-		fmt.Fprintf(w, "The checkpoints up to %s (%d in all) %s, with the deleted topics and records that only they have.\n",
+		fmt.Fprintf(w, "The checkpoints up to %s (%d in all) %s, and with them the deleted topics and records that no newer checkpoint contains.\n",
 			timeOrDash(e.UntilMs), e.Checkpoints, verb)
 	}
 	printPhrases(w, "Notes", e.Notes)
@@ -246,9 +257,9 @@ func newBackupExpire() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "expire",
 		Short: "Apply a lower backup.retention.ms now",
-		Long: `Delete the checkpoints that are older than backup.retention.ms now. After that config is lowered, the
-cluster otherwise waits for a day, so that a mistyped value can be corrected. Use this command if
-the bucket is full, or if deleted records must leave it sooner.`,
+		Long: `Delete the checkpoints that are older than backup.retention.ms now. After you lower that config, the
+cluster normally waits for a day before it deletes checkpoints, so that you can correct a mistyped
+value. Use this command if the bucket is full, or if deleted records must leave the bucket sooner.`,
 		Example: `  jocko config set cluster backup.retention.ms=86400000
   jocko backup expire`,
 		Args:              maxArgs(0),
@@ -299,10 +310,10 @@ type acceptedLoss struct {
 func printAcceptedLoss(w io.Writer, l acceptedLoss) error {
 	switch {
 	case len(l.Lost) == 0 && len(l.Recoverable) == 0:
-		fmt.Fprintln(w, "The bucket lacks no object of these topics. If an object is corrupt, move it out of the bucket first.")
+		fmt.Fprintln(w, "No object of these topics is missing from the bucket. To skip a corrupt object, move it out of the bucket and repeat the command.")
 	case len(l.Lost) == 0:
 	case l.Result == client.ResultPlanned:
-		fmt.Fprintln(w, "The bucket lacks these evicted records, which consumers would skip:")
+		fmt.Fprintln(w, "These records are missing from both the bucket and the brokers' disks, and consumers would skip them:")
 	default:
 		fmt.Fprintln(w, "Consumers now skip these records:")
 	}
@@ -318,11 +329,14 @@ func newBackupAcceptLoss() *cobra.Command {
 	var confirmation consent
 	cmd := &cobra.Command{
 		Use:   "accept-loss TOPIC...",
-		Short: "Give up the evicted records that the bucket has lost",
-		Long: `Let the consumers of tiered topics move past the offsets whose objects are missing from the bucket.
-The records before and after them stay, except those of a transaction whose marker may have been
-lost: it counts as aborted. The command lists the ranges and those transactions first. It gives up
-nothing that a running broker still has, so start any stopped broker beforehand.`,
+		Short: "Let consumers skip tiered records that the bucket has lost",
+		Long: `Let the consumers of tiered topics skip the offsets whose objects are missing from the bucket. The
+records before and after those offsets stay readable. The exception is a transaction whose commit or
+abort marker may have been in a missing object: that transaction counts as aborted.
+
+The command first lists the offset ranges and those transactions. It never skips records that a
+running broker still has. Start any stopped broker beforehand, because its disk may have the
+records.`,
 		Example: `  jocko backup accept-loss orders --dry-run
   jocko backup accept-loss orders`,
 		Args:              requireArgs("TOPIC"),
@@ -348,7 +362,8 @@ nothing that a running broker still has, so start any stopped broker beforehand.
 				return err
 			}
 			return cmp.Or(printResult(cmd.OutOrStdout(), format, loss, printAcceptedLoss),
-				listFailure("some ranges were not given up; repeat the command when the upload has ended", loss.Recoverable))
+				listFailure("some ranges were not given up, because a broker is uploading their "+
+					"records again; repeat the command when the upload has ended", loss.Recoverable))
 		},
 	}
 	confirmation.addFlags(cmd)

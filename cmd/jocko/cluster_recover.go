@@ -62,7 +62,7 @@ func describeQuorumRecovery(w io.Writer, dir string) (string, error) {
 	}
 	fmt.Fprintf(w, "The voters are %s. This node's metadata log ends at term %d, entry %d.\n",
 		strings.Join(found.Voters, ", "), found.LastTerm, found.LastIndex)
-	fmt.Fprintln(w, "Later changes of topics, configs, users and ACLs, which only the other nodes have, will be lost.")
+	fmt.Fprintln(w, "Any later changes to topics, configs, users and ACLs exist only on the other nodes, and will be lost.")
 	return "Make this node the only voter?", nil
 }
 

@@ -44,7 +44,7 @@ Afterwards, the previous version can no longer start. --feature raises only the 
 				if err != nil || len(plan) == 0 {
 					return "", err
 				}
-				return "Raise these features? The nodes can then no longer be rolled back to a version without them.", printUpgrades(w, plan)
+				return "Raise these feature levels? You can then no longer roll the nodes back to a version that lacks these levels.", printUpgrades(w, plan)
 			}
 			if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
 				return err

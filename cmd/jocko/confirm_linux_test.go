@@ -127,7 +127,7 @@ var destructiveCases = []destructiveCase{
 		command: "backup restore", args: "--topic orders --as replaced --replace --detach", loss: `is backed up and then deleted`,
 		probe: "topic list --json", probePattern: `"topic": "replaced",\s+"id": .*`,
 	},
-	{command: "backup reset", loss: `never be continued`, probe: "backup status", probePattern: `Backup: .*`},
+	{command: "backup reset", loss: `never write to the current backup again`, probe: "backup status", probePattern: `Backup: .*`},
 	{command: "cluster upgrade", loss: `share.version +0 +\d`, probe: dumpSingleBroker, probePattern: `FeatureLevelRecord`},
 
 	{onCluster: true, command: "partition elect", args: "behind --unclean", loss: `behind-0 +brokers`, harmless: "moved"},

@@ -55,10 +55,10 @@ Consumer groups form without an initial delay, and only warnings and errors are 
 changes these and other configs on every broker, except IDs, addresses and directories. Environment
 variables do not apply.
 
---control runs the cluster for a test, as the test kits do: in memory, on free ports, with a schema
-registry, and with an HTTP API that produces and reads records, injects failures and resets the
-cluster. It prints its addresses as one line of JSON, and ends when its standard input closes or
-its parent ends. See the control API reference.`,
+--control runs the cluster for a test, as the test kits do. The cluster then runs in memory, on free
+ports, and with a schema registry. It serves an HTTP API that produces and reads records, injects
+failures and resets the cluster. The command prints the addresses as one line of JSON, and exits
+when its standard input closes or its parent process ends. See the control API reference.`,
 		Example: `  jocko dev
   jocko dev --nodes 3 --traffic
   jocko dev --port 0 --override num.partitions=6`,
@@ -166,7 +166,7 @@ func (d *devCommand) loadConfig(defaults config.Map) (config.Map, []config.Notic
 	for _, override := range d.overrides {
 		if key, _, _ := strings.Cut(override, "="); slices.Contains(devFixedKeys, key) {
 			return nil, nil, fmt.Errorf("--override %s: jocko dev chooses the brokers' IDs, roles, addresses and directories. "+
-				"Remove it, and set the port if you need a fixed one, or use jocko server", key)
+				"Remove this override. If you need a fixed port, set only the port; for anything else, use jocko server", key)
 		}
 	}
 	in := config.Input{Overrides: d.overrides}

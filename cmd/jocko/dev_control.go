@@ -83,7 +83,8 @@ func (d *devCommand) runControlled(ctx context.Context, in io.Reader, out, log i
 	})
 	go func() {
 		api.ServeLines(ctx, in, out)
-		stop(stopReason("standard input is closed; keep a pipe to it open"))
+		stop(stopReason("standard input is closed, which stops jocko dev --control; " +
+			"start the command with a pipe as its standard input, and keep the pipe open"))
 	}()
 	stop(c.serveControl(ctx, api, ready, out))
 	c.isMuted.Store(true) // so that the cause comes last
@@ -143,7 +144,7 @@ func parseDevUsers(flags []string) (map[string]string, error) {
 	for _, flag := range flags {
 		name, password, _ := strings.Cut(flag, ":")
 		if name == "" || password == "" || users[name] != "" {
-			return nil, usagef("--user %s: want NAME:PASSWORD, with neither empty, and each name once", name)
+			return nil, usagef("--user %s: want NAME:PASSWORD; neither part may be empty, and each name may be given only once", name)
 		}
 		users[name] = password
 	}

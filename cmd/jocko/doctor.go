@@ -31,8 +31,9 @@ The checks are brokers, listeners, quorum, partitions, replication-factor, balan
 corruption, groups, transactions, mirrors, certificates and configs. Those that cannot run, for
 example for lack of a permission, are listed with the reason.
 
-The exit code is 1 if you must act: there is a warning or a critical finding. Otherwise it is 3
-if a check that --skip does not exclude lacks a permission or fails, and 0 if none does.`,
+The exit code is 1 if there is a warning or a critical finding, which means that you must act.
+Otherwise the exit code is 3 if a check failed or lacked a permission, and 0 if not. Checks that you
+exclude with --skip do not count.`,
 		Example: `  jocko doctor
   jocko doctor --skip balance,configs
   jocko doctor --json | jq '.findings[] | select(.severity == "critical")'`,

@@ -13,11 +13,14 @@ const dryRunHelp = `Every command that changes a cluster or a file takes --dry-r
 changes nothing, and exits with 1 if the command would be rejected. With --json, the result of a change
 is "planned", or "valid" if the cluster has validated the request itself.
 
-The cluster validates changes of topics, configs, quotas, features and mirrors, and plans moves and repairs.
-For other changes, the command checks that their subjects exist and are in a suitable state, and that
-you have the permissions. A dry run needs DESCRIBE on what it checks. It cannot foresee a later change
-of the cluster, a full disk or an exceeded quota or limit, and brokers do not report permissions on
-transactional IDs and delegation tokens.
+The cluster itself validates changes of topics, configs, quotas, features and mirrors, and plans
+moves and repairs. For other changes, the command checks that the affected resources exist and are
+in a suitable state, and that you have the permissions. A dry run needs DESCRIBE on the resources
+that it checks.
+
+A command can still fail after a successful dry run. A dry run cannot foresee a later change of the
+cluster, a full disk, or an exceeded quota or limit. It also cannot check permissions on
+transactional IDs and delegation tokens, because brokers do not report them.
 
 Two commands are dry runs by default, and need --execute: jocko group reset-offsets, as in Kafka, and
 jocko cluster recover. --yes does not replace --execute.`

@@ -162,7 +162,7 @@ func describeOffsetResets(w io.Writer, plan []client.OffsetReset, failed error) 
 	}
 	err := printOffsetResets(w, plan)
 	printExpectedFailures(w, failed)
-	return fmt.Sprintf("Replace %s? Consumers will skip or repeat the records in between.", count(len(plan), "committed offset")), err
+	return fmt.Sprintf("Replace %s? Consumers will skip or repeat the records between the old and the new offsets.", count(len(plan), "committed offset")), err
 }
 
 // print writes the plan or the result to stdout, and notes about it to stderr. singleGroup is true if exactly one

@@ -17,7 +17,7 @@ func newMirror() *cobra.Command {
 		newMirrorPause(), newMirrorResume(), newMirrorDismiss(), newMirrorDelete())
 	cmd.Long = `A mirror continuously copies topics, their configs, ACLs and group offsets from a source cluster to
 the Jocko cluster at --bootstrap. Every record keeps its offset. Consumers can read a mirrored topic
-at once, and producers can write to it once it is promoted.
+at once. The topic is read-only until you promote it, which stops the copying and allows writes.
 
 Changing a mirror needs ALTER on the cluster, and showing one needs DESCRIBE.`
 	return cmd
@@ -183,11 +183,12 @@ func newMirrorDismiss() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dismiss NAME [TOPIC...]",
 		Short: "Acknowledge the incidents of mirrored topics",
-		Long: `Print and forget the incidents of the given topics, or of all. An incident is a reason why a copy may
-be incomplete, such as records that the source deleted before they were copied. It is reported until
-it is dismissed. Dismissing it repairs nothing.
+		Long: `Print and clear the incidents of the given topics, or of all topics. An incident is a reason why a
+copy may be incomplete, such as records that the source deleted before they were copied. The mirror
+reports an incident until you dismiss it. Dismissing an incident repairs nothing.
 
-If you name a topic that was promoted and then deleted here, the mirror copies it again.`,
+If you name a topic that was promoted and then deleted in this cluster, the mirror copies that topic
+again.`,
 		Example: `  jocko mirror dismiss legacy orders`,
 	}
 	cmd.RunE = newMirrorChange(cmd, protocol.MirrorDismiss, "dismissed").run
@@ -198,8 +199,10 @@ func newMirrorDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a mirror",
-		Long: `Delete a mirror. Its promoted topics stay, and the source is not changed. If it has other topics,
-promote them first, or add --delete-topics. On a terminal, that lists the topics and prompts.`,
+		Long: `Delete a mirror. Promoted topics stay, and the source is not changed.
+
+If the mirror still has read-only topics, promote them first, or add --delete-topics to delete them.
+On a terminal, --delete-topics lists the topics and prompts.`,
 		Example: `  jocko mirror delete legacy
   jocko mirror delete trial --delete-topics --yes`,
 	}

@@ -17,18 +17,20 @@ func newMirrorCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Start copying from a source cluster",
-		Long: `Create a mirror, and print what it has to copy, whether that fits, and what does not carry over.
-Blockers, such as a missing permission on the source, prevent a complete copy until they are fixed.
-They make a dry run fail, but do not prevent the creation.
+		Long: `Create a mirror. The command prints what the mirror will copy, whether the copy fits on the disks,
+and what is not copied. It also lists blockers: problems that prevent a complete copy until you fix
+them, such as a missing permission on the source. With blockers, a dry run fails, but a real run
+still creates the mirror.
 
 For a source with TLS or SASL, put a file of client properties at the same path on every Jocko node,
-and name it with --source-config. The name must end in .properties, and the file must list the
-source's addresses in bootstrap.servers. Only the path is sent and stored.
+and give that path to --source-config. The file's name must end in .properties, and the file must
+list the source's addresses in bootstrap.servers. Only the path is sent to the cluster and stored.
 
 Patterns are regular expressions that match whole names. An exclusion overrides an inclusion.
 
-On a terminal, --adopt lists the local topics that become read-only, and prompts. To adopt others
-later, run alter --adopt.`,
+--adopt turns local topics that already have records into read-only copies, as in a failback. On a
+terminal, the command lists those topics and prompts. To adopt more topics later, run jocko mirror
+alter --adopt.`,
 		Example: `  jocko mirror create legacy --from kafka-1:9092
   jocko mirror create legacy --source-config /etc/jocko/legacy.properties --dry-run
   jocko mirror create shop --from kafka-1:9092 --include 'shop-.*' --rate-limit 50MB`,
@@ -63,8 +65,9 @@ func newMirrorAlter() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change the settings of a mirror",
-		Long: `Change the given settings of a mirror, and keep the others. A pattern flag replaces all earlier patterns
-of that flag. An empty value removes the patterns, the addresses or the file.`,
+		Long: `Change the given settings of a mirror, and keep the other settings. A pattern flag, such as
+--include, replaces all patterns that were set with that flag before. An empty value, as in
+--exclude '', clears the setting.`,
 		Example: `  jocko mirror alter legacy --rate-limit 0
   jocko mirror alter legacy --exclude '' --skip-acls=false`,
 	}
@@ -98,9 +101,9 @@ func (c *mirrorChange) confirmAdoption(cmd *cobra.Command, args []string) error 
 		}
 		printPhrases(w, adoptedHeading, preview.Topics)
 		printPhrases(w, "Blockers", preview.Blockers)
-		fmt.Fprintln(w, "Their producers will fail, and they take the source's configs, ACLs and group offsets.")
-		fmt.Fprintf(w, "`jocko mirror promote %s --force` makes them writable again, but does not undo the rest.\n", oneLine(preview.Mirror))
-		return "Is the cluster at --bootstrap the one that no application uses?", nil
+		fmt.Fprintln(w, "Producers to these topics will fail, and the source's configs, ACLs and group offsets will be copied to the topics.")
+		fmt.Fprintf(w, "`jocko mirror promote %s --force` makes the topics writable again, but does not undo what was copied.\n", oneLine(preview.Mirror))
+		return "Make these topics read-only? Continue only if no application uses the cluster at --bootstrap.", nil
 	})
 }
 
@@ -120,7 +123,7 @@ func addMirrorSettings(cmd *cobra.Command, req *protocol.ManageMirrorRequest) *m
 	f.StringArrayVar(&req.IncludeGroups, "include-group", nil, "copy only the offsets of groups that match this `pattern`; repeatable")
 	f.StringArrayVar(&req.ExcludeGroups, "exclude-group", nil, "do not copy the offsets of groups that match this `pattern`; repeatable")
 	f.BoolVar(&s.skipACLs, "skip-acls", false, "do not copy ACLs")
-	f.BoolVar(&s.adopt, "adopt", false, "also continue local topics that already have records, as in a failback")
+	f.BoolVar(&s.adopt, "adopt", false, "also copy into local topics that already have records, as in a failback")
 	f.StringVar(&s.rateLimit, "rate-limit", "", "`bytes` per second for all brokers together, such as 50MB; 0 for no limit")
 	return s
 }

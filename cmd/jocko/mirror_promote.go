@@ -21,17 +21,26 @@ func newMirrorPromote() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote NAME [TOPIC...]",
 		Short: "Stop copying topics and allow writes to them",
-		Long: `Promote the given topics, or all. Stop their producers and consumers on the source first, and start them
-with this cluster's address afterwards.
+		Long: `Stop copying the given topics, or all topics of the mirror, and allow writes to them. Stop the
+topics' producers and consumers on the source first. After the promotion, start them with this
+cluster's address.
 
-The controller checks that the source has stopped growing, that every record is copied, that no
-transaction is open, and that the groups are empty and can read here what they have not read yet. It
-then copies the group offsets and allows writes. If a check fails, nothing is promoted. This can take
-a minute, regardless of --timeout. Fence the source afterwards, because ACLs are copied until then.
+The controller checks that:
 
---force is for a source that is lost. It promotes what has been copied, aborts open transactions, and
-lowers group offsets that are beyond the end of the copy. It prints all of that and, on a terminal,
-prompts first.`,
+  - the source receives no more records, and every record is copied
+  - no transaction is open
+  - the groups have no members in the source
+  - this cluster has every record that the groups have not read yet
+
+The controller then copies the group offsets and allows writes. If a check fails, nothing is
+promoted. The promotion can take a minute, regardless of --timeout.
+
+If you block writes to the source with ACLs, do that after the promotion. Until then, the mirror
+copies those ACLs, so they would block writes to this cluster too.
+
+Use --force if the source is lost. The command then promotes what has been copied, aborts open
+transactions, and lowers group offsets that are beyond the end of the copy. It prints these effects
+and, on a terminal, prompts first.`,
 		Example: `  jocko mirror promote legacy
   jocko mirror promote legacy orders refunds --wait 5m
   jocko mirror promote primary --force --yes`,
@@ -132,7 +141,7 @@ func printMirrorCuts(w io.Writer, cuts []client.MirrorCut) error {
 
 // printCopyEnds prints one line per topic, from which the missing records can be read if the source returns.
 func printCopyEnds(w io.Writer, cuts []client.MirrorCut) {
-	fmt.Fprint(w, "It would begin at these offsets (partition:offset):")
+	fmt.Fprint(w, "Any such records would begin at these offsets (partition:offset):")
 	for i, c := range cuts {
 		if i == 0 || cuts[i-1].Topic != c.Topic {
 			fmt.Fprint(w, "\n  ", c.Topic)

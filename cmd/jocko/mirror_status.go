@@ -55,16 +55,17 @@ func newMirrorStatus() *cobra.Command {
 		Use:     "status [NAME]",
 		Aliases: []string{"describe"},
 		Short:   "Show the progress, lag and problems of a mirror",
-		Long: `Show the settings, progress, lag and problems of a mirror, or of all. Its state is one of:
+		Long: `Show the settings, progress, lag and problems of one mirror, or of all mirrors. The states are:
 
-  mirroring   it is copying, or has caught up
-  degraded    something is not copied; see the problems
-  waiting     the source is unreachable or rejects the login; it resumes by itself
-  paused      by jocko mirror pause
-  promoted    its topics accept writes, and nothing is copied
+  mirroring   the mirror is copying, or has caught up
+  degraded    something is not being copied; see the listed problems
+  waiting     the source is unreachable or rejects the login; the mirror resumes by itself
+  paused      jocko mirror pause has stopped the copying
+  promoted    the topics accept writes, and nothing is copied
 
 The lag counts offsets, which include transaction markers and compacted records. The time lag is the
-time since the copy was last known to be complete. An unknown number is ?, or -1 in JSON.`,
+time since the copy was last known to be complete. An unknown number is shown as ?, or as -1 in
+JSON.`,
 		Example: `  jocko mirror status legacy --watch
   jocko mirror status legacy --partitions`,
 		Args:              maxArgs(1),

@@ -28,17 +28,23 @@ func newMirrorVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify NAME [TOPIC...]",
 		Short: "Compare mirrored topics with their source",
-		Long: `Read the given topics, or all, from both clusters, and compare the committed records at each offset by a
-checksum of their timestamp, key, value and headers. This works under load and after a promotion.
+		Long: `Read the given topics, or all topics of the mirror, from both clusters, and compare the committed
+records at each offset. The comparison uses a checksum of the timestamp, key, value and headers. You
+can run the command while producers are writing, and after a promotion.
 
-Only the offsets that both clusters have at the start are compared, and the others are counted. In a
-compacted topic, one cluster may lack a tombstone, or a record whose key has a later one. It is also a
-difference if a mirrored topic is ahead of its source, if a promoted one lacks its last records, or if
-the copy has deleted records that a group has yet to read in the source.
+The command compares only the offsets that both clusters have when it starts, and prints how many
+other offsets there are. In a compacted topic, one cluster may lack a tombstone, or a record whose
+key has a later record. That is not a difference. These cases do count as differences:
 
-The command connects to the source itself, with the mirror's addresses and properties file unless you
-give others. It needs READ and DESCRIBE_CONFIGS on the topics. It exits with 1 if there is a
-difference, and with 3 if a partition could not be read or the copy has deleted everything.`,
+  - a mirrored topic is ahead of its source
+  - a promoted topic lacks the source's last records
+  - the copy has deleted records that a group has not yet read in the source
+
+The command connects directly to the source. It uses the mirror's addresses and properties file,
+unless you give --from or --source-config. It needs READ and DESCRIBE_CONFIGS on the topics.
+
+The exit code is 1 if there is a difference. It is 3 if a partition could not be read, or if nothing
+was compared because the copy has deleted all records that the source retains.`,
 		Example: `  jocko mirror verify legacy
   jocko mirror verify legacy orders --source-config kafka.properties`,
 		Args:              requireArgs("NAME"),
@@ -109,7 +115,7 @@ func (v *mirrorVerification) openSource(ctx context.Context, m *client.Mirror) (
 	}
 	meta, err := source.Metadata(ctx, m.Topics[0].Name)
 	if err == nil && meta.Cluster != m.SourceClusterID {
-		err = fmt.Errorf("its cluster ID is %s, but the mirror copies %s", meta.Cluster, m.SourceClusterID)
+		err = fmt.Errorf("the cluster at that address has the ID %s, but the mirror copies cluster %s", meta.Cluster, m.SourceClusterID)
 	}
 	if err != nil {
 		source.Close()

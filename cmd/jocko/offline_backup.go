@@ -22,8 +22,9 @@ func newOfflineBackup() *cobra.Command {
 		cmd.Args = cobra.MatchAll(rejectOnlineBackups, cmd.Args)
 	}
 	cmd := commandGroup("offline-backup", "Back up and restore the directories of stopped nodes", commands...)
-	cmd.Long = `An offline backup is a copy of a stopped node's directories. Unlike the online backup, it also has
-passwords and the state of transactions. To back up a running cluster, see jocko backup.`
+	cmd.Long = `An offline backup is a copy of a stopped node's directories. Unlike the online backup, an offline
+backup also contains passwords and the state of transactions. To back up a running cluster, see
+jocko backup.`
 	return cmd
 }
 
@@ -181,8 +182,9 @@ func newOfflineBackupVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify BACKUP...",
 		Short: "Check that the backups of a cluster's nodes are intact and consistent",
-		Long: `Check the size and checksum of every file in the directories BACKUP, that the backups cover all
-brokers of one cluster, and that no node restarted between its own backup and another node's.`,
+		Long: `Check the size and checksum of every file in each BACKUP directory. Also check that the backups
+cover all brokers of one cluster, and that no node restarted between its own backup and another
+node's backup.`,
 		Example: `  jocko offline-backup verify /backups/monday/node-1 /backups/monday/node-2 /backups/monday/node-3
   jocko offline-backup verify /backups/monday/node-1 --partial`,
 		Args: requireArgs("BACKUP"),
@@ -225,8 +227,9 @@ func newOfflineBackupRestore() *cobra.Command {
 		Use:   "restore BACKUP",
 		Short: "Copy a backup to a stopped node's empty directories",
 		Long: `Copy the backup in the directory BACKUP to a stopped node, and verify every file. The node's
-directories must be missing or empty. Their paths may differ from the original ones, but not their
-number. If the command is interrupted, the node does not start until the command is run again.
+directories must be missing or empty. The node must have as many directories as the original node,
+but their paths may differ. If the command is interrupted, the node does not start until you run the
+command again.
 
 In a cluster, restore all nodes before you start any. The restored nodes start a new generation of
 the cluster, which rejects every node that was not restored. A running cluster likewise rejects a

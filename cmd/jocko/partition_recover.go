@@ -31,18 +31,18 @@ func newPartitionRecover() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover [TOPIC|PARTITION...]",
 		Short: "Bring back partitions that are corrupt or offline, giving up what no replica has",
-		Long: `Bring back the partitions that are corrupt or have no leader. Their brokers read the logs and
-repair what they can from other copies. The command shows what would still be lost and, on a
-terminal, prompts. If it selects a single partition, that is read even if it appears intact.
+		Long: `Bring back the partitions that are corrupt or have no leader. The partitions' brokers read the logs
+and repair what they can from other copies. The command shows what would still be lost and, on a
+terminal, prompts. If you select a single partition, its log is read even if it appears intact.
 
-It then salvages the corrupt replicas. Every valid record keeps its offset, and consumers skip the
-lost ones. The original segments are quarantined, with zeros in place of unreadable blocks: image a
-failing disk first. A partition without a leader gets the replica with the longest log, or starts
-empty if there is none.
+The command then salvages the corrupt replicas. Every valid record keeps its offset, and consumers
+skip the lost records. The original segments are quarantined, with zeros in place of unreadable
+blocks, so make an image of a failing disk first. A partition without a leader gets the replica with
+the longest log as its leader, or starts empty if no replica has a log.
 
-A partition is left alone if a replica's broker is down, or another copy has records that would be
-lost. --force accepts the loss anyway, unless that replica is in the ISR and may have all of them.
-The command requires Jocko, and DESCRIBE and ALTER on the cluster.`,
+The command skips a partition if a replica's broker is down, or if another replica has records that
+would be lost. --force accepts the loss anyway, unless that replica is in the ISR and may have all
+records. The command requires Jocko, and DESCRIBE and ALTER on the cluster.`,
 		Example: `  jocko partition recover orders --dry-run
   jocko partition recover orders
   jocko partition recover orders-3 --yes --json
@@ -140,7 +140,8 @@ func isEmpty(p *client.PartitionRecovery) bool {
 
 func describeElection(p *client.PartitionRecovery) string {
 	if isEmpty(p) && p.TieredEnd > 0 {
-		return fmt.Sprintf("No replica has records. It would keep those in tiered storage, lose any later ones, and continue at offset %d.", p.TieredEnd)
+		return fmt.Sprintf("No replica has records. The partition would keep the records in tiered "+
+			"storage, lose any later records, and continue at offset %d.", p.TieredEnd)
 	}
 	if isEmpty(p) {
 		return "No replica has records, so it would lose all of them and start again at offset 0."

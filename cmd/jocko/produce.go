@@ -25,10 +25,11 @@ least a key or a value. An invalid line or an unknown field ends the input: the 
 are sent and that line is not. A record goes to the partition in its partition field, if it has one.
 --partition overrides that field, and --partition -1 ignores it.
 
-With --value-format schema, each value is JSON as jocko consume prints it, and is encoded in
-Confluent's wire format with the latest schema of the subject TOPIC-value. --value-schema,
---value-schema-id and --value-message imply that and select another. Keys have the same flags. A
-record that does not match its schema ends the input like an invalid line. Null is not encoded.
+With --value-format schema, each value is JSON as jocko consume prints it. The command encodes the
+value in Confluent's wire format, with the latest schema of the subject TOPIC-value. To select
+another schema or Protobuf message, use --value-schema, --value-schema-id or --value-message, each
+of which implies --value-format schema. Keys have the same flags, beginning with --key-. A record
+that does not match its schema ends the input like an invalid line. A null key or value stays null.
 
 A topic that does not exist is created if the cluster allows that, and the command says so.
 

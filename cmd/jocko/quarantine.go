@@ -223,7 +223,7 @@ log. Delete it yourself once the node has rejoined.
 			text := r.Directory + " would be quarantined"
 			if err == nil && !consent.dryRun {
 				describeLoss := func(io.Writer) (string, error) {
-					return "Quarantine " + r.Directory + "? Once the node starts, metadata that only this log has is lost.", nil
+					return "Quarantine " + r.Directory + "? Once the node starts, any metadata that exists only in this log is lost.", nil
 				}
 				if err = consent.confirm(cmd, describeLoss); err == nil {
 					r.Quarantined, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, true)

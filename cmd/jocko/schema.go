@@ -97,15 +97,16 @@ type schemaFileFlags struct {
 	normalize  bool
 }
 
-const schemaFileHelp = `The type follows from the name of FILE: .avsc is Avro, .proto is Protobuf and .json is JSON Schema.
-For another name, or for - as standard input, add --type. Each Avro type, Protobuf import or $ref
-from another subject needs a --reference.`
+const schemaFileHelp = `The extension of FILE selects the schema's type: .avsc is Avro, .proto is Protobuf and .json is JSON
+Schema. For any other extension, or if FILE is - (standard input), add --type. Add a --reference for
+each Avro type, Protobuf import or $ref that is defined in another subject.`
 
 func (f *schemaFileFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.kind, "type", "", "`TYPE` of the schema: avro, protobuf or json (default: by the file's name)")
 	cmd.Flags().StringArrayVar(&f.references, "reference", nil,
 		"resolve a name in the schema with `NAME=SUBJECT[:VERSION]`; may be repeated")
-	cmd.Flags().BoolVar(&f.normalize, "normalize", false, "sort Protobuf fields, JSON keys and the like before the schema is stored or compared")
+	cmd.Flags().BoolVar(&f.normalize, "normalize", false, "sort parts whose order has no meaning, "+
+		"such as Protobuf fields and JSON keys, before storing or comparing")
 	completeValues(cmd, "type", schemaregistry.Types...)
 }
 

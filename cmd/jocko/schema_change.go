@@ -29,8 +29,8 @@ func newSchemaRegister() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "register SUBJECT FILE",
 		Short: "Add a schema to a subject as its next version",
-		Long: `Add a schema to a subject as its next version, if the subject's compatibility level allows it.
-A schema that the subject already has keeps its version.
+		Long: `Add a schema to a subject as its next version, if the subject's compatibility level allows the
+schema. If the subject already has the schema, no new version is added.
 
 ` + schemaFileHelp,
 		Example: `  jocko schema register orders-value order.avsc
@@ -94,8 +94,8 @@ func newSchemaDelete() *cobra.Command {
 		Short: "Delete a subject or one of its versions",
 		Long: `Delete a subject or one of its versions, unless another schema refers to it.
 
-The deletion is soft: consumers still find the schemas by their IDs. With --permanent, the records
-that were written with them can no longer be decoded.`,
+By default the deletion is soft: consumers can still fetch the schemas by their IDs. With
+--permanent, records that were written with the deleted schemas can no longer be decoded.`,
 		Example: `  jocko schema delete orders-value --version 2
   jocko schema delete orders-value --permanent --yes`,
 		Args: subjectArgs(1, "SUBJECT"),
@@ -130,7 +130,7 @@ that were written with them can no longer be decoded.`,
 		},
 	}
 	cmd.Flags().Var(&version, "version", "delete only this version: a number, or latest")
-	cmd.Flags().BoolVar(&permanent, "permanent", false, "also remove the schemas, including those that were soft-deleted")
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "delete permanently, including versions that were soft-deleted before")
 	consent.addFlags(cmd)
 	s.addFlags(cmd)
 	return cmd
@@ -170,14 +170,20 @@ func newSchemaConfig() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config [SUBJECT]",
 		Short: "Show or change the compatibility level and the mode",
-		Long: `Show or change the compatibility level and the mode of a subject or, without one, the global values
-that subjects inherit. The value default removes an override.
+		Long: `Show or change the compatibility level and the mode of a subject. Without SUBJECT, show or change
+the global values, which subjects inherit. To remove an override, set the value to "default".
 
-With the level backward, a new schema must be able to read data written with the previous version,
-so consumers are upgraded first. forward is the reverse, full is both, and none checks nothing. The
-levels that end in _transitive compare with all versions.
+The compatibility levels are:
 
-The mode readonly rejects new schemas and deletions. import accepts schemas with given IDs.`,
+  backward   a new schema must read data of the previous version; upgrade consumers first
+  forward    the previous version must read data of a new schema; upgrade producers first
+  full       both backward and forward
+  none       nothing is checked
+
+The levels that end in _transitive compare a new schema with all earlier versions.
+
+The mode readonly rejects new schemas and deletions. The mode import accepts schemas together with
+their IDs, as when you copy them from another registry.`,
 		Example: `  jocko schema config orders-value
   jocko schema config orders-value --compatibility full_transitive
   jocko schema config --mode readonly`,
@@ -191,7 +197,7 @@ The mode readonly rejects new schemas and deletions. import accepts schemas with
 	}
 	// Each is a request of its own, so a command with both could fail halfway.
 	cmd.MarkFlagsMutuallyExclusive(schemaregistry.Compatibility.Name, schemaregistry.Mode.Name)
-	cmd.Flags().BoolVar(&c.force, "force", false, "set the mode import although there are schemas")
+	cmd.Flags().BoolVar(&c.force, "force", false, "set the mode to import even if schemas already exist")
 	addDryRunFlag(cmd, &c.dryRun)
 	c.addFlags(cmd)
 	return cmd

@@ -50,7 +50,7 @@ func newSchemaGet() *cobra.Command {
 		},
 	}
 	cmd.Flags().Var(&version, "version", "the version to print (default: the latest)")
-	cmd.Flags().Int32Var(&id, "id", 0, "print the schema with this `ID`, as a record names it")
+	cmd.Flags().Int32Var(&id, "id", 0, "print the schema with this `ID`, which a serializer writes into each record")
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "also find a soft-deleted version")
 	cmd.MarkFlagsMutuallyExclusive("id", "version")
 	s.addFlags(cmd)
@@ -181,8 +181,9 @@ func newSchemaDiff() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff SUBJECT [FILE]",
 		Short: "Show the differences between two versions, or between a version and a file",
-		Long: `Show what the latest version of a subject changed or, with FILE, what that file would change.
-Without --reference, the file has the references of the old version.
+		Long: `Show what the latest version of a subject changed. With FILE, show how that file differs from the
+latest version. Without --reference, the command assumes that FILE has the same references as the
+version to which it is compared.
 
 ` + schemaFileHelp,
 		Example: `  jocko schema diff orders-value

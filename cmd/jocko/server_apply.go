@@ -52,7 +52,7 @@ func loadDeclared(loaded kafkaenv.Result) (resources *declared.Resources, err er
 		errs = append(errs, fmt.Errorf("%s has ACLs, which need %s", path, config.AuthorizerClassName.Name))
 	}
 	if len(resources.Schemas) > 0 && config.SchemaRegistryListener.In(cfg) == "" {
-		errs = append(errs, fmt.Errorf("%s has schemas, which need %s", path, config.SchemaRegistryListener.Name))
+		errs = append(errs, fmt.Errorf("%s has schemas, which need the schema registry: set %s", path, config.SchemaRegistryListener.Name))
 	}
 	return resources, errors.Join(errs...)
 }
@@ -165,7 +165,8 @@ func (p *provisioner) Compare(ctx context.Context, n *node.Node, dial node.DialF
 	latest := p.resources
 	if p.reload != nil {
 		if latest, err = p.reload(); err != nil {
-			return []string{"its file has become invalid, which `jocko apply --dry-run` explains, or needs variables that the broker lacks"}, nil
+			return []string{"the broker's apply.file has become invalid, " +
+				"or uses variables that the broker lacks; `jocko apply --dry-run` shows the errors in the file"}, nil
 		}
 	}
 	plan, err := declared.NewPlan(ctx, adm, schemaregistry.ForCluster(adm), latest, p.comparePasswords(n), listCopies(n.Image()))
@@ -177,7 +178,7 @@ func (p *provisioner) Compare(ctx context.Context, n *node.Node, dial node.DialF
 		return differences, nil
 	}
 	if len(differences) > 0 {
-		return append([]string{"its file has been edited, and its next start applies the edits"}, differences...), nil
+		return append([]string{"the broker's apply.file has been edited, and the broker applies the edits at its next start"}, differences...), nil
 	}
 	// The edits are in effect, as after jocko apply. Unless that is recorded, the next start would undo later changes.
 	p.resources = latest

@@ -199,7 +199,7 @@ func TestEditThatIsAlreadyInEffect(t *testing.T) {
 		const edited = "topics: [{name: orders, configs: {retention.ms: 1111}}]"
 		file.Store(edited)
 		time.Sleep(2 * time.Minute)
-		s.expect("doctor", exitOK, "its next start applies the edits")
+		s.expect("doctor", exitOK, "applies the edits at its next start")
 		s.expect("config set topic orders retention.ms=1111", exitOK)
 		time.Sleep(5 * time.Second)
 		s.expect("config set topic orders retention.ms=1d", exitOK)

@@ -112,7 +112,7 @@ schemas: [{subject: orders-value, type: avro, schema: '"long"'}]
 	if code := s.wait(); code != exitError {
 		t.Errorf("exit code %d without a registry", code)
 	}
-	s.assertLogged("has schemas, which need schema.registry.listener")
+	s.assertLogged("has schemas, which need the schema registry: set schema.registry.listener")
 
 	const change = "+ schema orders-value"
 	for _, wantsChange := range []bool{true, false} {
@@ -170,7 +170,7 @@ func TestStandbyAppliesFile(t *testing.T) {
 	run([]string{"apply", "-"}, strings.NewReader(denial), t.Output(), t.Output())
 	f.expect("AUTHORIZATION_FAILED", "mirror", "status")
 	write("partitions: 3, configs: {retention.ms: 1d, retention.min.ms: 5678}", "third", "string")
-	f.expect("skipped the schemas, which follow the source of mirror dr\n1 change applied", "apply", path)
+	f.expect("skipped the schemas, because they are copied from the source of mirror dr\n1 change applied", "apply", path)
 
 	f.expect("romoted", "mirror", "promote", "dr", "--force", "--yes")
 	restart()

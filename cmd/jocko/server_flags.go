@@ -49,7 +49,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 
 // addRegistryFlag adds the flag that sets schema.registry.listener.
 func addRegistryFlag(cmd *cobra.Command, listener *string) {
-	cmd.Flags().StringVar(listener, "schema-registry", "", "serve a schema registry, on another `[HOST:]PORT` if one follows =")
+	cmd.Flags().StringVar(listener, "schema-registry", "", "serve a schema registry; to choose its address, write --schema-registry=`[HOST:]PORT`")
 	cmd.Flags().Lookup("schema-registry").NoOptDefVal = "8081"
 }
 

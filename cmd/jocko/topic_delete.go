@@ -26,10 +26,11 @@ func newTopicDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete TOPIC...",
 		Short: "Delete topics and all of their records",
-		Long: `Delete topics and all of their records. On a terminal, it first shows their sizes and the groups
-that are reading them, and prompts for confirmation. If the online backup is on, the cluster
-first uploads each topic's last records, for which the command allows 15 seconds beyond --timeout.
-The command then shows how to undo the deletion.`,
+		Long: `Delete topics and all of their records. On a terminal, the command first shows the topics' sizes and
+the groups that are reading them, and prompts for confirmation.
+
+If the online backup is on, the cluster first uploads each topic's last records. The command waits
+up to 15 seconds longer than --timeout for that upload, and then shows how to undo the deletion.`,
 		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),

@@ -21,8 +21,8 @@ func newTopicDescribe() *cobra.Command {
 		Short: "Show topics with their partitions, replicas, offsets, sizes and configs",
 		Long: `Show topics with their partitions, replicas, offsets, sizes and configs.
 
-SIZE is what the leader has on its disk. For a tiered topic, that is the offsets from LOCAL START on,
-and the bucket has those from START up to TIERED END.`,
+SIZE is the size on the leader's disk. For a tiered topic, the disk has the offsets from LOCAL START
+on, and the bucket has the offsets from START up to TIERED END.`,
 		Example: `  jocko topic describe orders
   jocko topic describe orders refunds --json`,
 		Args:              requireArgs("TOPIC"),

@@ -183,8 +183,8 @@ func newUserDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete USER",
 		Short: "Delete a user",
-		Long: `Delete a user's credentials and delegation tokens, and close their connections. Its ACLs and quotas
-remain. The command warns if the user is the last super user.`,
+		Long: `Delete a user's credentials and delegation tokens, and close the user's connections. The user's ACLs
+and quotas remain. The command warns if the user is the last super user.`,
 		Example: "  jocko user delete alice",
 		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
