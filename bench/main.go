@@ -41,7 +41,6 @@ type options struct {
 	logBytes  int64
 	steady    int64
 	dir       string
-	out       string
 	heap      string
 	smallHeap string
 	config    map[string]string
@@ -121,9 +120,6 @@ func run() error {
 		return errors.Join(errs...)
 	}
 	h.print(os.Stdout)
-	if opt.out != "" {
-		errs = append(errs, h.appendTo(opt.out))
-	}
 	return errors.Join(errs...)
 }
 
@@ -216,8 +212,6 @@ func parse() (opt options, list bool, err error) {
 	flag.Int64Var(&opt.logBytes, "log-bytes", 5e9, "bytes of the internal topic in the load-offsets-* workloads")
 	flag.StringVar(&opt.dir, "dir", "",
 		"directory for broker data (default: the system's temporary directory)")
-	flag.StringVar(&opt.out, "out", "",
-		"append the table to this file; default bench/results/history.md with several kinds of broker, - for none")
 	flag.StringVar(&opt.heap, "heap", defaultHeap, "JVM heap size for Kafka")
 	flag.StringVar(&opt.smallHeap, "small-heap", "", "JVM heap size for Kafka in loaded-memory (default: search for the smallest)")
 	flag.Func("config", "Jocko config as key=value; may be repeated",
@@ -247,16 +241,6 @@ func parse() (opt options, list bool, err error) {
 		if _, ok := brokerVariants[name]; !ok {
 			return opt, list, fmt.Errorf("unknown broker variant %q", name)
 		}
-	}
-	switch {
-	case opt.out == "-" || (opt.out == "" && (opt.publish || len(opt.variants) < 2)):
-		opt.out = ""
-	case opt.out == "":
-		root, err := brokers.Root()
-		if err != nil {
-			return opt, list, err
-		}
-		opt.out = filepath.Join(root, "bench", "results", "history.md")
 	}
 	if opt.runs < 1 {
 		return opt, list, errors.New("-runs must be 1 or more")

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -140,25 +138,4 @@ func (h *harness) print(w io.Writer) {
 			fmt.Fprintf(w, " %s | %s |\n", formatNumber(ratio.median), res.describeGoals(name))
 		}
 	}
-}
-
-// appendTo adds the table to the end of a file.
-func (h *harness) appendTo(name string) error {
-	if len(h.results) == 0 {
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	var b strings.Builder
-	h.print(&b)
-	if _, err := io.WriteString(f, b.String()); err != nil {
-		return err
-	}
-	return f.Close()
 }

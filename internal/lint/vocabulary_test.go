@@ -26,7 +26,7 @@ var nonstandardTerms = map[string]string{
 }
 
 // exemptPaths are this file and the archived results, which keep their original wording.
-var exemptPaths = []string{"internal/lint/vocabulary_test.go", "bench/results", "test/results"}
+var exemptPaths = []string{"internal/lint/vocabulary_test.go", "bench/results"}
 
 // Code and documentation use the terms that a Kafka engineer would search for.
 func TestStandardVocabulary(t *testing.T) {

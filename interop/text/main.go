@@ -7,7 +7,6 @@
 //
 //	go run ./text                       15 runs of 500 MB and one of 10 GB
 //	go run ./text -mb 2 -big-mb 0       a quick check
-//	go run ./text -out FILE             append the results to FILE
 package main
 
 import (
@@ -34,7 +33,7 @@ type options struct {
 	big             string
 	sources         string
 	target          string
-	dir, out        string
+	dir             string
 	concurrentReads bool
 	concurrency     int
 	timeout         time.Duration
@@ -55,7 +54,6 @@ func main() {
 	flag.StringVar(&o.target, "target", string(brokers.Jocko), "broker: jocko or kafka")
 	flag.StringVar(&o.dir, "dir", "",
 		"directory for the text and the broker's data (default a temporary one)")
-	flag.StringVar(&o.out, "out", "", "append the results to this `file`")
 	flag.BoolVar(&o.concurrentReads, "together", false, "run each topic's readers concurrently")
 	flag.IntVar(&o.concurrency, "at-once", 1, "number of concurrent runs")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "timeout of one write or read")
@@ -92,11 +90,7 @@ func (o *options) run(ctx context.Context) (err error) {
 	for _, r := range results {
 		err = errors.Join(err, r.combinedErr())
 	}
-	report := o.report(c.text, results, began)
-	fmt.Print(report)
-	if o.out != "" {
-		err = errors.Join(err, appendFile(o.out, report))
-	}
+	fmt.Print(o.report(c.text, results, began))
 	if len(results) < len(runs) {
 		err = errors.Join(err, fmt.Errorf("%d of %d runs did not complete", len(runs)-len(results),
 			len(runs)))
@@ -188,13 +182,4 @@ func newRun(name, codec string, mb int64) (run, error) {
 		return run{}, fmt.Errorf("unknown codec %q", codec)
 	}
 	return run{writer: writers[i], codec: codec, size: mb * 1_000_000, readerRotation: i + j}, nil
-}
-
-func appendFile(name, text string) error {
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	return errors.Join(err, f.Close())
 }
