@@ -1,6 +1,8 @@
 package kits_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -16,6 +18,13 @@ func TestPython(t *testing.T) {
 	p.pass(t, "venv/bin/pip install -q pytest-xdist==3.9.0 mypy==2.5.0 vcrpy==10.0.0")
 	const pytest = "venv/bin/pytest -W error "
 
+	t.Run("README", func(t *testing.T) {
+		_, example, _ := strings.Cut(readPage(t, "../../README.md"), "```python\n")
+		example, _, _ = strings.Cut(example, "```")
+		const imports = "import pytest\nfrom shop import place_order\n"
+		must(t, os.WriteFile(filepath.Join(p.dir, "readme.py"), []byte(imports+example), 0o644))
+		p.pass(t, pytest+"readme.py", "1 passed")
+	})
 	t.Run("calls", func(t *testing.T) { p.pass(t, pytest+"calls.py") })
 	t.Run("HTTP mocks", func(t *testing.T) { p.pass(t, pytest+"mocks.py") })
 	t.Run("types", func(t *testing.T) {
