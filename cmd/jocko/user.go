@@ -202,7 +202,7 @@ and quotas remain. The command warns if the user is the last super user.`,
 				if err := client.DeleteUser(ctx, adm, user); err != nil {
 					return err
 				}
-				fmt.Fprintf(cmd.ErrOrStderr(), "Its ACLs remain, and apply to a new user of that name. To delete them: "+
+				fmt.Fprintf(cmd.ErrOrStderr(), "Any ACLs of the user remain, and would apply to a new user of that name. To delete them: "+
 					"jocko acl delete --principal %s\n", client.ShellQuote("User:"+user))
 				return userChange{User: user, Result: "deleted"}.print(cmd, format, "deleted")
 			})

@@ -152,7 +152,7 @@ func (a *assessor) checkBroker(id int32) {
 	case !isRegistered:
 		a.addFault(Fault{Kind: BrokerDown, Subject: Subject{Broker: id, Detail: "it has replicas, but is not registered"}})
 	case b.Fenced:
-		a.addFault(Fault{Kind: BrokerDown, Subject: Subject{Broker: id, Detail: "it has stopped, is starting or is cut off"}})
+		a.addFault(Fault{Kind: BrokerDown, Subject: Subject{Broker: id, Detail: "the broker has stopped, is still starting, or cannot reach the controller"}})
 	}
 }
 

@@ -25,7 +25,7 @@ func checkReplicationFactor(ctx context.Context, c *cluster, r *result) error {
 	slices.SortFunc(topics, health.CompareTopics)
 	f := Finding{
 		ID: "single-replica", Severity: Warning, Summary: count(topics, "topic") + " with a single replica",
-		Fix: "Raise the replication factor. Until then, a restart makes them unavailable and a disk failure loses them.",
+		Fix: "Raise the replication factor. With one replica, a topic is unavailable during a restart, and is lost if its disk fails.",
 	}
 	brokers := len(c.brokers) + len(c.fenced)
 	if brokers == 1 {

@@ -100,7 +100,7 @@ function Outcome({ plan, restores }: { plan: RestorePlan; restores: RestoreStatu
       {restored.length > 0 && (
         <p>
           {restored.length === 1 ? <TopicLink topic={restored[0]} /> : plural(restored.length, "topic")} can be used
-          now. A client that has kept a position or local state from before must discard it.
+          now. Clients must discard any offsets or local state that they kept from before the restore.
         </p>
       )}
     </>
