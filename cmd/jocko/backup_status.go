@@ -68,7 +68,7 @@ func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
 	if s.State != client.BackupOff && s.Checkpoint > 0 {
 		field("Checkpoint", fmt.Sprintf("%d at %s", s.Checkpoint, formatCheckpointTime(s.CheckpointMs)))
 		field("Age", millisOrUnknown(s.AgeMs))
-		field("Contents", fmt.Sprintf("%s (%d late), %s", count(int(s.TopicCount), "topic"), s.LateTopicCount, config.HumanBytes(s.Size)))
+		field("Contents", fmt.Sprintf("%s (%d with an overdue upload), %s", count(int(s.TopicCount), "topic"), s.LateTopicCount, config.HumanBytes(s.Size)))
 		field("Requests", fmt.Sprintf("about %d per month", s.RequestsPerMonth))
 	}
 	if len(s.Restores) == 0 {

@@ -118,7 +118,9 @@ func (c *mirrorChange) printText(w io.Writer, r mirrorResult) error {
 	case protocol.MirrorDismiss:
 		outcome = "the incidents of " + count(len(r.Topics), "topic") + " " + outcome
 	case protocol.MirrorDelete:
-		outcome += " with " + count(len(r.Topics), "topic")
+		if len(r.Topics) > 0 {
+			outcome += " with " + count(len(r.Topics), "topic")
+		}
 	}
 	printPhrases(w, heading, r.Topics)
 	_, err := fmt.Fprintf(w, "mirror %s: %s\n", oneLine(r.Mirror), outcome)

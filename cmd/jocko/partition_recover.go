@@ -173,6 +173,7 @@ func printRecovered(out io.Writer, r *client.Recovery) error {
 			fmt.Fprintf(out, "Recovered %s with the records in tiered storage.\n", p.Name())
 		case isEmpty(p):
 			fmt.Fprintf(out, "Recovered %s without records.\n", p.Name())
+			fmt.Fprintln(out, "  Its consumer groups still have their old offsets, and could skip new records. Reset them with `jocko group reset-offsets`.")
 		case len(p.Unavailable) > 0:
 			fmt.Fprintf(out, "Recovered %s without the records that only %s had.\n", p.Name(), health.NameBrokers(p.Unavailable))
 		default:

@@ -298,9 +298,13 @@ func newSecurityIssue() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "issue NAME [HOST...]",
 		Short: "Issue or renew a certificate with the generated CA",
-		Long: `Write a PEM keystore with a new key and a certificate for CN=NAME, valid for two years. With hosts it
-is for a broker, which reloads its keystore when the file is replaced. Without hosts it keeps
-those of the keystore that it replaces; a new one is for a client of an mTLS listener.`,
+		Long: `Write a PEM keystore with a new key and a certificate for CN=NAME, valid for two years.
+
+A broker's certificate must list the hosts through which clients reach the broker. If you give no
+HOST, the command copies the hosts from the keystore that --out replaces. If --out is a new file, the
+certificate then has no hosts, so it works only for a client of a listener with mutual TLS.
+
+A broker reloads its keystore when you replace the file on the broker's host.`,
 		Example: `  jocko security issue node-1 --out jocko-security/node-1/keystore.pem
   jocko security issue alice --out alice.pem`,
 		Args: requireArgs("NAME"),
@@ -335,7 +339,12 @@ those of the keystore that it replaces; a new one is for a client of an mTLS lis
 			if err := replaceSecretFile(out, pair.Keystore()); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s.\n", out)
+			if len(hosts) == 0 {
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s for a client. It lists no hosts, so a broker cannot use it: "+
+					"for a broker, add its hosts after the name.\n", out)
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s for a broker with the hosts %s.\n", out, strings.Join(hosts, ", "))
 			return err
 		},
 	}

@@ -26,7 +26,8 @@ type lastingError struct{ error }
 
 func lastingf(format string, args ...any) error { return lastingError{fmt.Errorf(format, args...)} }
 
-const recopyAdvice = "keep the local topic and allow writes with `jocko mirror promote --force`, or delete it to copy it again"
+const recopyAdvice = "to copy the topic again, save the local records that you still need, and then delete the local topic; " +
+	"to keep the local topic and allow writes instead, run `jocko mirror promote NAME TOPIC --force`"
 
 var (
 	errSourceDeleted   = lastingf("the source no longer has the topic: delete the copy, or keep it with `jocko mirror promote --force`")
@@ -83,8 +84,8 @@ type incident protocol.MirroredTopicRecordIncident
 func (i incident) Error() string {
 	switch i.Kind {
 	case protocol.MirrorDiverged:
-		return fmt.Sprintf("the source has diverged: it no longer has some records that the copy "+
-			"has before offset %d, so copying has stopped: %s", i.Offset, recopyAdvice)
+		return fmt.Sprintf("the source has diverged: the local log ends at offset %d, and has records that the source "+
+			"does not have, so copying has stopped: %s", i.Offset, recopyAdvice)
 	case protocol.MirrorSkipped:
 		return fmt.Sprintf("the source deleted records within offsets %d-%d before they were copied, and the copy continued after them",
 			i.Offset, i.EndOffset-1)

@@ -47,6 +47,10 @@ class Cluster:
         """
         if isinstance(topics, (str, Mapping)):
             raise TypeError("topics must be a list")
+        if not isinstance(config or {}, Mapping):
+            raise TypeError('config must be a dict, such as {"num.partitions": 3}')
+        if not isinstance(users or {}, Mapping):
+            raise TypeError('users must be a dict of passwords, such as {"alice": "secret"}')
         flags = [f"--nodes={nodes}", f"--tls={_format(tls)}"]
         if port is not None:
             flags.append(f"--port={port}")

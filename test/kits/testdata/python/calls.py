@@ -178,6 +178,10 @@ def test_invalid_input(jocko: Cluster) -> None:
         Cluster(topics=[{"name": "orders", "partitons": 2}])
     with pytest.raises(TypeError, match="list"):
         Cluster(topics="orders")
+    with pytest.raises(TypeError, match="config must be a dict"):
+        Cluster(config="num.partitions=3")  # type: ignore[arg-type]
+    with pytest.raises(TypeError, match="users must be a dict"):
+        Cluster(users="alice:secret")  # type: ignore[arg-type]
     with pytest.raises(JockoError, match="Consume"):
         jocko.add_fault("Consume", delay_ms=1)  # type: ignore[arg-type]
     with pytest.raises(JockoError, match="no broker 0"):

@@ -80,7 +80,7 @@ function Status({ status: b, isStale, isSummary }: { status: BackupView; isStale
           items={[
             ["Age", isStale ? "unknown" : formatMillis(b.age_ms)],
             ["Topics", formatCount(b.topic_count)],
-            ["Late topics", formatCount(b.late_topic_count)],
+            ["Topics with an overdue upload", formatCount(b.late_topic_count)],
             ["Size", formatBytes(b.size)],
             ["Requests per month", `about ${formatCount(b.requests_per_month)}`],
           ]}
