@@ -25,8 +25,9 @@ func newBackupStatus() *cobra.Command {
 		Long: `Show the state of the online backup (off, starting, ok or failing), and the restores in progress.
 
 Age is how far the most outdated partition's backup is behind, so a restore may lack the records of
-that much time. A topic is late if one of its partitions was not completely uploaded at the last
-checkpoint. Requests estimates the writes and listings per month in the bucket, at the recent rate.`,
+that much time. A topic's upload is overdue, or late, if one of its partitions was not completely
+uploaded at the last checkpoint. Requests estimates the writes and listings per month in the bucket,
+at the recent rate.`,
 		Example:           `  jocko backup status --watch`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
