@@ -12,6 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/mirror"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/mirrorverify"
 )
@@ -43,8 +44,9 @@ key has a later record. That is not a difference. These cases do count as differ
 The command connects directly to the source. It uses the mirror's addresses and properties file,
 unless you give --from or --source-config. It needs READ and DESCRIBE_CONFIGS on the topics.
 
-The exit code is 1 if there is a difference. It is 3 if a partition could not be read, or if nothing
-was compared because the copy has deleted all records that the source retains.`,
+The exit code is 1 if there is a difference. It is 3 if a partition could not be read, if the mirror
+has not yet created a topic that it is to copy, or if nothing was compared because the copy has
+deleted all records that the source retains.`,
 		Example: `  jocko mirror verify legacy
   jocko mirror verify legacy orders --source-config kafka.properties`,
 		Args:              requireArgs("NAME"),
@@ -88,12 +90,40 @@ func (v *mirrorVerification) run(ctx context.Context, adm client.Client, name st
 		return nil, &unknownError{fmt.Errorf("cannot use the source (see --from and --source-config): %s", errorText(err))}
 	}
 	defer source.Close()
+	var uncopied []mirrorverify.Result
+	if len(only) == 0 {
+		if uncopied, err = findUncopiedTopics(ctx, source, &m); err != nil {
+			return nil, err
+		}
+	}
 	var progress mirrorverify.Progress
 	defer showProgress(v.conn.cmd.ErrOrStderr(), func() string {
 		return fmt.Sprintf("%d of %d partitions compared, %s read", progress.DonePartitions.Load(), progress.Partitions.Load(),
 			config.HumanBytes(progress.Bytes.Load()))
 	})()
-	return mirrorverify.Verify(ctx, source, adm, m.Topics, &progress)
+	results, err := mirrorverify.Verify(ctx, source, adm, m.Topics, &progress)
+	return append(results, uncopied...), err
+}
+
+// findUncopiedTopics returns a failed result for each partition of the source's topics that m selects, but does not have yet.
+// A mirror takes up to 30 seconds to create a topic, including a topic that an operator has deleted to have it copied again.
+func findUncopiedTopics(ctx context.Context, source client.Client, m *client.Mirror) (results []mirrorverify.Result, err error) {
+	topics, err := source.ListTopics(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("source: %w", err)
+	}
+	for _, t := range m.Topics {
+		delete(topics, t.Name)
+	}
+	names, err := mirror.SelectNewTopics(m.IncludeTopics, m.ExcludeTopics, topics.Names())
+	for _, name := range names {
+		for p := range int32(len(topics[name].Partitions)) {
+			results = append(results, mirrorverify.Result{
+				Topic: name, Partition: p, Error: "the mirror has not created this topic yet; wait until `jocko mirror status` lists it",
+			})
+		}
+	}
+	return results, err
 }
 
 // openSource connects to the source of m, and fails if it reaches another cluster.

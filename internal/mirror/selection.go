@@ -73,7 +73,22 @@ func (s *settings) findMirrored(img *metadata.Image, topic string) *protocol.Mir
 
 // selectsTopic reports whether the mirror copies a topic of the source. Patterns decide only whether a copy begins.
 func (s *settings) selectsTopic(img *metadata.Image, topic string) bool {
-	return s.findMirrored(img, topic) != nil || s.topics.selects(topic) && !s.isReserved(topic) && !s.hasPromoted(topic)
+	return s.findMirrored(img, topic) != nil || s.beginsCopyOf(topic)
+}
+
+// beginsCopyOf reports whether the mirror would start to copy a topic of the source that it does not have yet.
+func (s *settings) beginsCopyOf(topic string) bool {
+	return s.topics.selects(topic) && !s.isReserved(topic) && !s.hasPromoted(topic)
+}
+
+// SelectNewTopics returns those topics of a source whose copy a mirror with the given patterns would begin. It fails for an
+// invalid pattern.
+func SelectNewTopics(include, exclude, topics []string) ([]string, error) {
+	s, err := compileSettings(&protocol.MirrorRecord{IncludeTopics: include, ExcludeTopics: exclude})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !s.beginsCopyOf(name) }), nil
 }
 
 // selectTopics returns the sorted names of the source's topics that the mirror copies.
