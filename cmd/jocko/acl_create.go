@@ -42,6 +42,10 @@ transactional IDs. --consumer grants READ and DESCRIBE on the topics, and READ o
 			if err != nil {
 				return err
 			}
+			hasGroup := slices.ContainsFunc(acls, func(a acl.ACL) bool { return a.Type == auth.Group })
+			if c.consumer && len(c.allow) > 0 && !hasGroup {
+				conn.warnOnce("without --group, these ACLs do not let a consumer join a consumer group")
+			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				if dryRun {
 					if err := client.CheckCreateACLs(ctx, adm, acls); err != nil {

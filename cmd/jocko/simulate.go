@@ -86,7 +86,13 @@ func printSimulation(w io.Writer, result *explain.Simulation) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	return printDisks(w, result.Disks)
+	err := printDisks(w, result.Disks)
+	for i := range result.Disks {
+		if text := result.Disks[i].DescribeShortfall(); text != "" {
+			fmt.Fprintln(w, text)
+		}
+	}
+	return err
 }
 
 func printDisks(w io.Writer, disks []explain.Disk) error {

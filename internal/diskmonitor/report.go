@@ -41,7 +41,7 @@ type Topic struct {
 	Name    string
 	Size    int64
 	Limit   int64 // currently in effect; it shrinks over retention.resize.grace.ms
-	Segment int64 // segment size that the share requires, or 0
+	Segment int64 // segment size that the share requires, but at most segment.bytes; or 0
 }
 
 func newReport(disks []commitlog.Disk) *Report {
@@ -96,7 +96,7 @@ func (m *Monitor) Derived(topic string) (entries []config.Entry) {
 			"Bytes that all partitions of the topic may hold on this broker now. Derived from retention.topic.bytes and retention.percent, the partitions here, and the broker's disks."))
 		if t.Segment > 0 {
 			entries = append(entries, config.Derived("effective.segment.bytes", t.Segment,
-				"Size at which the topic's partitions roll segments on this broker, unless segment.bytes is smaller. Derived from effective.retention.bytes: a quarter of a partition's part."))
+				"Size at which the topic's partitions roll segments on this broker. It is a quarter of each partition's part of effective.retention.bytes, but at most segment.bytes."))
 		}
 	}
 	return entries
@@ -122,7 +122,7 @@ func (m *Monitor) publishReport(s *snapshot, plan *retention.Plan) {
 	}
 	for i, size := range s.state.TopicSizes() {
 		if limit := s.state.Topics[i].Limit; limit >= 0 {
-			r.Topics = append(r.Topics, Topic{s.topics[i].Name, size, limit, s.shareSegments[i]})
+			r.Topics = append(r.Topics, Topic{s.topics[i].Name, size, limit, min(s.shareSegments[i], s.topics[i].segmentBytes)})
 		}
 	}
 	m.report.Store(r)

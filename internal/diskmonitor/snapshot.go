@@ -32,6 +32,8 @@ type topicPolicy struct {
 	policy retention.Topic
 	rules  retention.Rules
 	grace  time.Duration
+	// segmentBytes is the topic's segment.bytes.
+	segmentBytes int64
 
 	isCompacted bool
 }
@@ -53,7 +55,8 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 	return &topicPolicy{
 		Topic: t, policy: policy,
 		rules: retention.RulesOf(configs), grace: config.RetentionResizeGraceMs.In(configs),
-		isCompacted: slices.Contains(config.CleanupPolicy.In(configs), "compact"),
+		segmentBytes: int64(config.SegmentBytes.In(configs)),
+		isCompacted:  slices.Contains(config.CleanupPolicy.In(configs), "compact"),
 	}
 }
 

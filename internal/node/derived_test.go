@@ -43,4 +43,13 @@ func TestDerivedSizes(t *testing.T) {
 			t.Errorf("%s is listed among the settable configs", name)
 		}
 	}
+
+	smaller := []kadm.AlterConfig{{Name: "segment.bytes", Value: kadm.StringPtr("2000000")}}
+	if _, err := kadm.NewClient(cl).AlterTopicConfigs(testContext(t), smaller, "t"); err != nil {
+		t.Fatal(err)
+	}
+	n.disks.Pass(t.Context())
+	if c := describe("effective.segment.bytes")["effective.segment.bytes"]; c.Value == nil || *c.Value != "2000000" {
+		t.Errorf("effective.segment.bytes: got %+v, want the smaller segment.bytes", c)
+	}
 }

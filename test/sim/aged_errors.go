@@ -79,7 +79,7 @@ var errorCauses = []errorCause{
 		before := h.image
 		return h.hasFault() || len(h.maintained) > 0 || isAddingReplicas(before) || isAddingReplicas(h.latestImage())
 	}},
-	{regexp.MustCompile(`is not possible: \d+ moves? blocked$`), func(h *aged, _ []string) bool {
+	{regexp.MustCompile(`is not possible: \d+ moves? blocked \(first cause: `), func(h *aged, _ []string) bool {
 		return h.hasFault() || len(h.maintained)+len(h.decommissioned) > 0 || len(h.members) <= 3 // each has a replica of jobs
 	}},
 	{regexp.MustCompile(errBucket.Error()), func(h *aged, _ []string) bool { return h.bucket.mayFail() }},

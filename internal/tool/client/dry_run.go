@@ -334,7 +334,11 @@ func CheckPlan(ctx context.Context, adm Client, subject string, op balance.Opera
 		return fmt.Errorf("%s is blocked. It continues when the cause is fixed, unless you add --cancel", subject)
 	case isPartial, plan.State != balance.StatePlanned:
 	case plan.BlockedMoves > 0:
-		return fmt.Errorf("%s is not possible: %s blocked", subject, Plural(int64(plan.BlockedMoves), "move"))
+		err := fmt.Errorf("%s is not possible: %s blocked", subject, Plural(int64(plan.BlockedMoves), "move"))
+		if len(plan.Blocked) > 0 {
+			return fmt.Errorf("%w (first cause: %s)", err, plan.Blocked[0].Cause)
+		}
+		return err
 	case len(plan.Losses) > 0 && !op.ShortenRetention:
 		return fmt.Errorf("%s would shorten retention: add --shorten-retention to accept this", subject)
 	}

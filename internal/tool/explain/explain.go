@@ -36,7 +36,7 @@ type Topic struct {
 
 	source  *forecast.Topic
 	history forecast.TopicForecast
-	// pressure describes the replicas' disks that throttle or reject writes.
+	// pressure describes the replicas' disks that throttle or reject writes, or are forecast to.
 	pressure []string
 	// vetoed is set if only some brokers of a partition have enabled early deletion.
 	vetoed bool
@@ -57,7 +57,7 @@ func describeTopics(c *forecast.Cluster, predicted forecast.Result) []Topic {
 			Topic: t.Name, Partitions: len(t.Partitions), LimitedBy: h.Limit.String(), source: t, history: h,
 			Protection: t.Protection,
 		}
-		out.addDiskStatus(c.Disks)
+		out.addDiskStatus(c.Disks, predicted.Disks)
 		for _, p := range t.Partitions {
 			out.BytesPerDay += math.Round(p.Rate * 86400)
 			for _, r := range p.Replicas {
@@ -213,6 +213,9 @@ func (d *Disk) FullInText() string {
 	}
 	return config.HumanDuration(d.fill.FullIn)
 }
+
+// DescribeShortfall says that the disk is forecast to reject writes, or returns "" if it is not.
+func (d *Disk) DescribeShortfall() string { return describeShortfall(d.source, d.fill) }
 
 // Describe explains the forecast in a few lines of text.
 func (d *Disk) Describe() string {

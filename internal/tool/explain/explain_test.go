@@ -37,6 +37,23 @@ func TestExplainRetentionLimit(t *testing.T) {
 	}
 }
 
+// TestTopicWarnsOfDiskThatFillsFirst checks that a topic's retention is not promised if the disk would reject writes sooner.
+func TestTopicWarnsOfDiskThatFillsFirst(t *testing.T) {
+	const warning = "The disk of broker 1 with /a will reach its limit in about 100 days, and cannot hold all records"
+	for days, wantsWarning := range map[time.Duration]bool{90: false, 200: true} {
+		c := forecast.Cluster{
+			Disks: []forecast.Disk{{Broker: 1, Dirs: []string{"/a"}, Disk: retention.Disk{Total: 100e9, Ceiling: 100}}},
+			Topics: []forecast.Topic{{
+				Name: "t", Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: days * 24 * time.Hour, Bytes: -1, Segment: 1e8,
+				Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{}}}},
+			}},
+		}
+		if got := describeTopics(&c, c.Forecast())[0].Describe(); strings.Contains(got, warning) != wantsWarning {
+			t.Errorf("with a retention of %d days, got:\n%s", days, got)
+		}
+	}
+}
+
 // TestExplainDiskForecast checks the explanation of when a disk fills up and what happens then.
 func TestExplainDiskForecast(t *testing.T) {
 	topic := forecast.Topic{

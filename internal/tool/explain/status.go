@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +15,7 @@ import (
 )
 
 // addDiskStatus collects what the brokers report about the topic and the disks of its replicas.
-func (t *Topic) addDiskStatus(disks []forecast.Disk) {
+func (t *Topic) addDiskStatus(disks []forecast.Disk, predicted []forecast.DiskForecast) {
 	hasReplica := make([]bool, len(disks))
 	for _, p := range t.source.Partitions {
 		for _, r := range p.Replicas {
@@ -22,7 +23,8 @@ func (t *Topic) addDiskStatus(disks []forecast.Disk) {
 		}
 	}
 	for i := range disks {
-		if text := describePressure(&disks[i]); text != "" && hasReplica[i] {
+		text := cmp.Or(describePressure(&disks[i]), describeShortfall(&disks[i], predicted[i]))
+		if text != "" && hasReplica[i] {
 			t.pressure = append(t.pressure, text)
 		}
 		for _, p := range disks[i].Status.Paused {
@@ -36,6 +38,20 @@ func (t *Topic) addDiskStatus(disks []forecast.Disk) {
 			}
 		}
 	}
+}
+
+// describeShortfall says that a disk cannot hold the records that it must keep, or returns "" if it can. A topic's forecast
+// retention assumes that all writes are accepted, so it would otherwise promise too much.
+func describeShortfall(d *forecast.Disk, predicted forecast.DiskForecast) string {
+	if predicted.Shortfall == 0 || predicted.FullIn == forecast.Forever {
+		return ""
+	}
+	when := "is at its limit now"
+	if predicted.FullIn > 0 {
+		when = "will reach its limit in about " + config.HumanDuration(predicted.FullIn)
+	}
+	return fmt.Sprintf("The disk of broker %d with %s %s, and cannot hold all records that it must keep. "+
+		"Producers will be throttled, then rejected.", d.Broker, strings.Join(d.Dirs, " and "), when)
 }
 
 // describePressure returns the effect and the cause of pressure that deletion cannot relieve, or "".

@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -33,7 +34,7 @@ type ShareOptions struct {
 // ConsumeShared joins a share group (KIP-932) and writes records to sink until it returns ErrStop or ctx is canceled.
 // It fails with the error of connect or of sink, or with a Kafka error that is not retriable.
 func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Sink) error {
-	topics, err := findSharedTopics(ctx, connect, o)
+	topics, err := prepareSharing(ctx, connect, o)
 	if err != nil {
 		return err
 	}
@@ -76,8 +77,9 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 	return err
 }
 
-// findSharedTopics returns the selected topics by name.
-func findSharedTopics(ctx context.Context, connect Connect, o ShareOptions) (map[string]*topicRef, error) {
+// prepareSharing returns the selected topics by name. It fails if the group's ID belongs to another kind of group, because
+// franz-go would retry joining that group forever.
+func prepareSharing(ctx context.Context, connect Connect, o ShareOptions) (map[string]*topicRef, error) {
 	wire, err := connect(ctx)
 	if err != nil {
 		return nil, err
@@ -86,11 +88,18 @@ func findSharedTopics(ctx context.Context, connect Connect, o ShareOptions) (map
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	topics, err := o.Topics.find(ctx, client.Wrap(wire), nil)
+	if err != nil {
+		return nil, err
+	}
+	// If the lookup fails, joining the group reports the cause.
+	if found, _, _ := client.LookupGroups(ctx, client.Wrap(wire), []string{o.Group}); len(found) > 0 && found[0].Type != client.GroupShare {
+		return nil, fmt.Errorf("group %s is a %s group, not a share group: choose another name, or delete that group", o.Group, found[0].Type)
+	}
 	byName := make(map[string]*topicRef)
 	for _, t := range topics {
 		byName[t.name] = &t.topicRef
 	}
-	return byName, err
+	return byName, nil
 }
 
 // deliverAcquired writes records to sink, and accepts them once they are flushed.
