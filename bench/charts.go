@@ -97,7 +97,7 @@ func (set resultSet) throughputPanels() []*plot.Plot {
 func (set resultSet) footprintPanels() []*plot.Plot {
 	return set.barPanels([]barPanel{
 		{"Bulk produce, CPU s/GB", "replicated-produce", "CPU s/GB"},
-		{"Memory per loaded broker, MiB", "loaded-memory", "peak RSS MiB"},
+		{"Broker memory under load, MiB", "loaded-memory", "peak RSS MiB"},
 		{"Restart with 10,000 partitions, s", "restart-partitions-10000", "restart s"},
 	})
 }

@@ -73,7 +73,7 @@ var mainRows = []row{
 	{"Catch-up of 600 partitions: p99 produce latency", "ms", "replica-catchup-600", "ack p99 ms", 0},
 	{"2 ms between brokers: bulk produce", "MB/s", "distant-produce", "MB/s", higherIsBetter},
 	{"2 ms between brokers: median latency", "ms", "distant-low-rate", "p50 ms", 0},
-	{"Memory per loaded broker", "MiB", "loaded-memory", "peak RSS MiB", inReadme},
+	{"Broker memory under load", "MiB", "loaded-memory", "peak RSS MiB", inReadme},
 	{"Memory of an idle broker", "MiB", "idle-memory", "RSS MiB", 0},
 	{"Startup", "ms", "startup-standalone", "start ms", inReadme},
 	{"Restart with 10,000 partitions", "s", "restart-partitions-10000", "restart s", 0},
