@@ -26,6 +26,19 @@ jobs:
       - name: Run the checks for a change
         run: bash .ci/run
 
+  # The release gate runs the ARM64 build only under an emulator, which does not reorder memory accesses as ARM processors do.
+  arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: .go-version
+          cache-dependency-path: "**/go.sum"
+      - name: Run the unit tier and the race detector
+        run: bash .ci/run test race
+
   desktop:
     strategy:
       fail-fast: false

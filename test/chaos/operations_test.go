@@ -181,6 +181,32 @@ func (o *operator) await(what string, done func() bool) {
 	}
 }
 
+// produceInEveryCodec produces 1,000 compressible lines with each compression codec, and returns all lines in their order.
+// Each line begins with label.
+func (o *operator) produceInEveryCodec(topic, label string) string {
+	o.t.Helper()
+	var all []byte
+	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
+		var lines []byte
+		for i := range 1000 {
+			lines = fmt.Appendln(lines, label, codec, strings.Repeat(fmt.Sprint(i), i%50+1))
+		}
+		file := filepath.Join(o.t.TempDir(), codec)
+		Must(o.t, os.WriteFile(file, lines, 0o600))
+		o.run("produce", topic, file, "--codec", codec)
+		all = append(all, lines...)
+	}
+	return string(all)
+}
+
+// readAsGroup reads a topic to its end in the group "readers", and checks that want is what follows the group's committed offset.
+func (o *operator) readAsGroup(topic, want string) {
+	o.t.Helper()
+	if got := o.run("consume", topic, "--group", "readers", "--exit"); got != want {
+		o.t.Errorf("the group read %d bytes, which differ from the %d bytes that followed its committed offset", len(got), len(want))
+	}
+}
+
 // awaitBalanced waits until the first n brokers are voters and have even shares of three replicas per partition, without
 // requesting a rebalance. It then checks that nothing is left to plan.
 func (o *operator) awaitBalanced(n int) {

@@ -83,7 +83,7 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 var previousFlag = flag.String("faults.previous", "",
-	"a jocko `binary` that supports jocko.version 5; by default, this build with fewer levels")
+	"the jocko `binary` of an earlier release; by default, this build with fewer levels of jocko.version")
 
 // The builds of an upgrade, as values of Process.DowngradedFeature. -faults.previous replaces the older ones.
 const (
@@ -106,6 +106,53 @@ func (c *Cluster) restartWithBuild(p *Process, build string) {
 	installBuild(p, build)
 	p.Start()
 	c.awaitInSync("t")
+}
+
+// TestUpgradeAndRollback follows the guide to upgrades while a client runs transactions. It upgrades every node, rolls every node
+// back, upgrades again, and finally raises the feature levels. The previous version must keep a topic and a group's offsets that
+// this build has written.
+func TestUpgradeAndRollback(t *testing.T) {
+	tier.Integration(t)
+	c := newCluster(t, t.TempDir(), 3, config.Map{
+		"default.replication.factor": "3", "offsets.topic.num.partitions": "6", "transaction.state.log.num.partitions": "6",
+	})
+	o := &operator{Cluster: c, binary: buildJocko(t)}
+	for _, p := range c.Brokers {
+		installBuild(p, beforeBackups)
+	}
+	c.StartAll()
+	o.run("topic", "create", "orders", "--partitions", fmt.Sprint(ledgerWidth))
+	load := startLedger(t, c.Brokers[0].Addr)
+	defer load.stop()
+	restartAllWith := func(build string) {
+		for i, p := range c.Brokers {
+			o.run("broker", "safe-to-stop", fmt.Sprint(i+1), "--wait", "2m")
+			p.Stop()
+			installBuild(p, build)
+			p.Start()
+			o.run("cluster", "health", "--wait", "2m")
+			load.awaitCommits()
+		}
+	}
+
+	load.setStep("upgrading", true)
+	restartAllWith(thisBuild)
+	o.run("topic", "create", "text", "--partitions", "1")
+	beforeRollback := o.produceInEveryCodec("text", "upgraded")
+	o.readAsGroup("text", beforeRollback)
+
+	load.setStep("rolling back", true)
+	restartAllWith(beforeBackups)
+	afterRollback := o.produceInEveryCodec("text", "rolled back")
+	o.readAsGroup("text", afterRollback)
+
+	load.setStep("upgrading again", true)
+	restartAllWith(thisBuild)
+	o.run("cluster", "upgrade")
+	if got, want := o.run("consume", "text", "--exit"), beforeRollback+afterRollback; got != want {
+		t.Errorf("the topic has %d bytes, which differ from the %d bytes that were produced", len(got), len(want))
+	}
+	load.check(func() string { return o.run("consume", "orders", "--committed", "--exit") })
 }
 
 // TestMirrorDuringUpgrade checks the gate of a level of jocko.version: no broker writes a mirror's record while a node of

@@ -22,19 +22,26 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-var ext4Flag = flag.Bool("faults.ext4", false, "run the tests on loop-mounted ext4 file systems")
+var loopFlag = flag.Bool("faults.loop", false, "run the tests on XFS and ext4 file systems on loop devices")
 
-// TestShippedConfigOnSmallDisks runs three brokers with deploy/config/small.properties on small ext4
+// TestShippedConfigOnSmallDisks runs three brokers with deploy/config/small.properties on small XFS and ext4
 // file systems. They accept ten times their capacity over 200 partitions without rejecting a write,
 // keep a small topic intact, and keep their history when another program fills one disk.
 func TestShippedConfigOnSmallDisks(t *testing.T) {
-	if !*ext4Flag {
-		t.Skip("writes several gigabytes: -faults.ext4")
+	if !*loopFlag {
+		t.Skip("writes several gigabytes: -faults.loop")
 	}
-	const capacity, partitions = 128 << 20, 200
+	// mkfs.xfs rejects a device under 300 MiB, and takes 64 MiB of it for the journal.
+	t.Run("XFS", func(t *testing.T) { testShippedConfig(t, []string{"mkfs.xfs", "-q"}, 320<<20) })
+	t.Run("ext4", func(t *testing.T) { testShippedConfig(t, []string{"mkfs.ext4", "-q", "-b", "4096"}, 128<<20) })
+}
+
+// testShippedConfig formats three disks of capacity bytes with the command mkfs, and runs the test on them.
+func testShippedConfig(t *testing.T, mkfs []string, capacity int64) {
+	const partitions = 200
 	dir := t.TempDir()
 	for i := range 3 {
-		mountExt4(t, filepath.Join(dir, fmt.Sprint("broker-", i+1)), capacity)
+		mountLoopDevice(t, mkfs, filepath.Join(dir, fmt.Sprint("broker-", i+1)), capacity)
 	}
 	d := &diskCluster{Cluster: NewCluster(t, dir, 3, readShippedConfig(t, "small.properties"))}
 	client := d.client(kgo.MaxBufferedBytes(8 << 20))
@@ -45,7 +52,7 @@ func TestShippedConfigOnSmallDisks(t *testing.T) {
 		Must(t, err)
 	}
 	produceText(t, client, "small", 1, 11_000)
-	produceText(t, client, "flood", partitions, 10*capacity)
+	produceText(t, client, "flood", partitions, 10*int(capacity))
 	for i, b := range d.Brokers {
 		if log := b.Log.String(); strings.Contains(log, "rejecting produce requests") {
 			t.Fatalf("broker %d rejected writes:\n%s", i+1, Tail(log))
@@ -88,11 +95,11 @@ func TestShippedConfigOnSmallDisks(t *testing.T) {
 	})
 }
 
-// mountExt4 mounts a new ext4 file system of the given size at dir. It needs root and a loop device.
-func mountExt4(t *testing.T, dir string, size int64) {
+// mountLoopDevice creates a file system of size bytes with the command mkfs, and mounts it at dir. It needs root and a loop device.
+func mountLoopDevice(t *testing.T, mkfs []string, dir string, size int64) {
 	image := dir + ".img"
 	Must(t, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)))
-	for _, args := range [][]string{{"mkfs.ext4", "-q", "-b", "4096", image}, {"mount", "-o", "loop", image, dir}} {
+	for _, args := range [][]string{append(mkfs, image), {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			tier.Missing(t, "%s: %v: %s", args[0], err, out)
 		}
