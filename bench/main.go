@@ -88,7 +88,7 @@ func run() error {
 	}
 	defer os.RemoveAll(opt.dir)
 	ctx := exitOnSignal(opt.dir)
-	h := &harness{opt: opt, machine: describeMachine(ctx)}
+	h := &harness{opt: opt, machine: describeMachine(ctx, opt.dir)}
 	hasOwnNetwork := os.Getenv(namespaceVariable) != ""
 	if hasOwnNetwork {
 		if err := startDelay(); err != nil {

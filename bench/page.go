@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -179,12 +180,13 @@ func (r row) quote(res *result, variant string) string {
 
 // renderConditions lists the machines, commits, limits and deviations from the published settings.
 func (set resultSet) renderConditions() string {
-	machines, commits := map[string]bool{}, map[string]bool{}
+	machines, fileSystems, commits := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	var notes strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		res := set[name]
 		m := res.Machine
 		machines[fmt.Sprintf("%s, %s CPUs, %s of memory, %s", m.CPU, m.Cores, m.Memory, m.Java)] = true
+		fileSystems[cmp.Or(m.FileSystem, "not recorded")] = true
 		commits["`"+m.Commit+"`"] = true
 		if limit := spreadOf(res.DiskLimits); limit.measured() {
 			fmt.Fprintf(&notes, "- The disk limit is %s MB/s. In sustained produce, Jocko reaches %.0f%% of it and Kafka %.0f%%.\n",
@@ -209,7 +211,8 @@ func (set resultSet) renderConditions() string {
 			fmt.Fprintf(&notes, "- **`%s` was run with `%s`.**\n", name, strings.Join(res.Flags, " "))
 		}
 	}
-	return fmt.Sprintf("- Machine: %s.\n- Jocko commit: %s.\n%s", strings.Join(slices.Sorted(maps.Keys(machines)), "; "),
+	return fmt.Sprintf("- Machine: %s.\n- File system: %s.\n- Jocko commit: %s.\n%s",
+		strings.Join(slices.Sorted(maps.Keys(machines)), "; "), strings.Join(slices.Sorted(maps.Keys(fileSystems)), "; "),
 		strings.Join(slices.Sorted(maps.Keys(commits)), ", "), &notes)
 }
 

@@ -119,7 +119,8 @@ func (g goal) verdict(s spread, bound float64) string {
 func (h *harness) print(w io.Writer) {
 	m := h.machine
 	fmt.Fprintf(w, "\n## %s, commit %s\n\n", m.When.Format("2006-01-02 15:04"), m.Commit)
-	fmt.Fprintf(w, "%s, %s CPUs, %s memory, %s, %s. Kafka 4.4.0. Flags: %v.\n", m.CPU, m.Cores, m.Memory, m.Kernel, m.Java, h.opt.overrides)
+	fmt.Fprintf(w, "%s, %s CPUs, %s memory, %s, %s, %s. Kafka 4.4.0. Flags: %v.\n",
+		m.CPU, m.Cores, m.Memory, m.Kernel, m.FileSystem, m.Java, h.opt.overrides)
 	for _, res := range h.results {
 		fmt.Fprintf(w, "%s: runs of %g s or %d MiB, Kafka heap %s.\n", res.Workload, res.Seconds, res.Bytes/mib, res.Heap)
 		if res.DiskLimits != nil {
