@@ -127,7 +127,8 @@ extraVolumeMounts: []
 # Kubernetes does not allow changing these after installation.
 persistence:
   size: 50Gi
-  # If empty, the default storage class.
+  # If empty, the default storage class. Choose a class that formats its volumes with XFS, through the parameter
+  # csi.storage.k8s.io/fstype: xfs. Most classes use ext4, whose journal can stall writes for seconds on a slow disk.
   storageClass: ""
 
 # The broker sizes its buffers and Go's memory limit from limits.memory.
