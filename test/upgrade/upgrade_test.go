@@ -249,7 +249,9 @@ func (b *broker) checkWrites() {
 	})
 
 	for _, group := range groups {
-		fetches := b.consumer(group).PollRecords(b.ctx, 1)
+		consumer := b.consumer(group)
+		fetches := consumer.PollRecords(b.ctx, 1)
+		consumer.Close() // once the broker has stopped, the client would spend a minute on attempts to leave its group
 		must(t, fetches.Err())
 		if r := fetches.Records()[0]; r.Offset != 2 {
 			t.Errorf("group %s resumed at offset %d, want 2", group, r.Offset)
