@@ -317,7 +317,8 @@ type segmentFlush struct {
 	seg        *segment
 	sealed     bool
 	size       int64
-	excess     bool // space is preallocated beyond the end
+	excess     bool // Jocko has preallocated space beyond the end
+	written    bool // this process may have appended to the file
 	offsets    []offsetEntry
 	offsetsAt  int
 	times      []timeEntry
@@ -333,7 +334,7 @@ type segmentFlush struct {
 
 func (s *segment) pendingStateLocked() segmentFlush {
 	return segmentFlush{
-		seg: s, sealed: s.sealed, size: s.size, excess: s.preallocated > s.size,
+		seg: s, sealed: s.sealed, size: s.size, excess: s.preallocated > s.size, written: !s.writtenAt.IsZero(),
 		logExists: s.onDisk,
 		offsets:   s.index.entries[s.index.saved-s.index.dropped:], offsetsAt: s.index.saved,
 		times: s.times.entries[s.times.saved-s.times.dropped:], timesAt: s.times.saved,
@@ -429,13 +430,14 @@ func (s *flushOp) saveSegment(p *segmentFlush) error {
 	if !p.logExists {
 		return nil
 	}
-	if p.sealed && p.excess {
-		if err := s.releaseExcess(p); err != nil {
+	if !s.deferSync {
+		if err := s.syncLogFile(p.seg); err != nil {
 			return err
 		}
 	}
-	if !s.deferSync {
-		if err := s.syncLogFile(p.seg); err != nil {
+	// This follows the sync, because XFS blocks a file's readers while a truncation waits for the file's unwritten data.
+	if p.sealed && (p.excess || p.written && s.log.env.fs.Speculates(s.log.dir.path)) {
+		if err := s.releaseExcess(p); err != nil {
 			return err
 		}
 	}
@@ -460,16 +462,22 @@ func (s *flushOp) saveSegment(p *segmentFlush) error {
 	return s.writeIndexTail(p, txnIndexSuffix, at, encodeTxnEntries(nil, p.txns), true)
 }
 
-// releaseExcess frees a segment's unused preallocated space. The file size does not change.
+// releaseExcess frees the space that Jocko or the file system has preallocated beyond the end of a sealed segment. The file size
+// does not change. The disk monitor counts the file system's preallocation as other files, for which it deletes no records, so
+// that space could otherwise fill a disk that has early deletion.
 func (s *flushOp) releaseExcess(p *segmentFlush) error {
 	f, err := s.log.env.fs.OpenWrite(p.seg.file(s.logPath, logSuffix))
 	if err != nil {
 		return err
 	}
+	size, err := f.Size()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
 	s.log.mu.Lock()
 	p.seg.detectOtherWriter(f)
 	s.log.mu.Unlock()
-	err = f.Truncate(p.size)
+	err = f.Truncate(min(size, p.size)) // a file that has lost its end must not be filled up with zeros
 	s.log.mu.Lock()
 	p.seg.writtenAt = time.Now()
 	s.log.mu.Unlock()

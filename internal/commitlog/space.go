@@ -18,6 +18,8 @@ type Disk struct {
 	Capacity int64 // Total, or less if DirsOptions.Capacity is set
 	Reserve  int64 // part of Capacity; see DirsOptions.Reserve
 	NoInodes bool  // too few inodes are free to accept writes
+
+	Speculates bool // see vfs.FS.Speculates
 }
 
 // Disks lists the file systems of the online log directories, in configuration order. It omits
@@ -43,6 +45,7 @@ func (d *Dirs) Disks() []Disk {
 			index[device] = len(disks)
 			disks = append(disks, Disk{
 				Device: device, Total: total, Free: free, Capacity: total, NoInodes: dir.countInodes().isExhausted(),
+				Speculates: d.env.fs.Speculates(dir.path),
 			})
 		}
 		disks[i].Dirs = append(disks[i].Dirs, dir.path)

@@ -355,3 +355,33 @@ func TestPreallocation(t *testing.T) {
 		}
 	}
 }
+
+// speculatingFS claims to preallocate space for files that grow. The test makes those preallocations.
+type speculatingFS struct{ vfs.FS }
+
+func (speculatingFS) Speculates(string) bool { return true }
+
+// TestSealingFreesSpeculativePreallocation checks that a sealed segment keeps none of the space that XFS has reserved for appends.
+func TestSealingFreesSpeculativePreallocation(t *testing.T) {
+	const writtenMiB, reservedMiB = 1, 8
+	mem := vfs.NewMem()
+	d := openDirs(t, speculatingFS{mem}, testOptions("/data"))
+	defer d.Close()
+	cfg := d.opt.Config
+	cfg.SegmentBytes = 16 << 20
+	l := createLog(t, d, "t", cfg)
+	for range 2 * writtenMiB {
+		mustAppend(t, l, batch(1, 512<<10, 0))
+	}
+	f, err := mem.OpenWrite(l.segments.active().file(l.path, logSuffix))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.Preallocate(0, reservedMiB<<20), f.Close(), l.Roll(), l.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	total, free, err := mem.Usage("/data")
+	if got := (total - free) >> 20; err != nil || got != writtenMiB {
+		t.Errorf("%d MiB in use, want %d: %v", got, writtenMiB, err)
+	}
+}

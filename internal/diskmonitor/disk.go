@@ -127,6 +127,7 @@ func (d *diskState) update(logs *logTotals, current settings) {
 	overhead := min(logs.overhead, nonRecordBytes)
 	d.model = retention.Disk{
 		Total: d.Capacity, Reserve: d.Reserve, Ceiling: current.Ceiling, Others: nonRecordBytes - overhead, Overhead: overhead,
+		Speculates: d.Speculates,
 	}
 	d.size = logs.bytes + overhead
 	d.expired = logs.expired

@@ -9,6 +9,9 @@ type Disk struct {
 	Ceiling  int   // log.retention.disk.usage.percent; 100 disables deletion for pressure
 	// FairShare is log.retention.disk.fair.share.percent. See [Disk.FairShareBytes].
 	FairShare int
+	// Speculates reports whether the file system preallocates up to a segment's size for each active segment, as XFS does.
+	// That space is part of Others.
+	Speculates bool
 
 	// Baseline is the size that the logs reached before other files took the space. Deletion for
 	// pressure does not take them below it. See [Disk.UpdateBaseline].
@@ -131,8 +134,15 @@ const minDiskSegment = 64 << 10
 // Every log has room for four segments, so that deletion leaves each its newest records. A large
 // log gets larger segments, up to 1/64 of the space. That also holds without early deletion: on a full
 // disk, DeleteRecords and enabling early deletion can free only sealed segments.
+//
+// If the file system speculates, every log has room for sixteen segments instead. Logs that receive equal traffic preallocate
+// at the same moment, and with four segments each, they would take more than the space between the ceiling and the reserve.
 func (d *Disk) SegmentBytes(share int64, logs int, logBytes int64) int64 {
-	size := min(max(d.LogLimit()/int64(4*max(logs, 1)), logBytes/16, minDiskSegment), d.maxSegmentBytes())
+	segmentsPerLog := 4
+	if d.Speculates {
+		segmentsPerLog = 16
+	}
+	size := min(max(d.LogLimit()/int64(segmentsPerLog*max(logs, 1)), logBytes/16, minDiskSegment), d.maxSegmentBytes())
 	if share > 0 {
 		return min(share, size)
 	}

@@ -41,6 +41,19 @@ func TestSegmentBytes(t *testing.T) {
 	}
 }
 
+// TestSpeculationFitsAboveCeiling checks that producers are not throttled if the file system preallocates a whole segment for
+// every log at the same moment.
+func TestSpeculationFitsAboveCeiling(t *testing.T) {
+	for _, logs := range []int{1, 30, 1000, 10_000} {
+		d := Disk{Total: 100 << 30, Reserve: 512 << 20, Ceiling: 85, Speculates: true}
+		size := d.Thresholds().Ceiling
+		d.Others = int64(logs) * d.SegmentBytes(0, logs, size/int64(logs))
+		if throttle := d.Thresholds().Throttle; size > throttle {
+			t.Errorf("%d logs preallocate %d bytes, which lowers the throttle threshold to %d, below their size of %d", logs, d.Others, throttle, size)
+		}
+	}
+}
+
 // TestRamp checks that a lower limit is approached from the topic's current size over the grace period, and that a
 // higher one applies immediately.
 func TestRamp(t *testing.T) {

@@ -197,6 +197,8 @@ func (f *faultFS) Device(dir string) (id uint64, err error) {
 
 func (f *faultFS) BootID(dir string) string { return f.fs.BootID(dir) }
 
+func (f *faultFS) Speculates(dir string) bool { return f.fs.Speculates(dir) }
+
 type faultFile struct {
 	f     File
 	check func(Op) error

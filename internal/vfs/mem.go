@@ -456,6 +456,9 @@ func (m *Mem) Device(dir string) (id uint64, err error) {
 // BootID implements FS.BootID. A crash changes it, except under the Written policy, which models that of a process.
 func (m *Mem) BootID(string) string { return strconv.Itoa(m.reboots) }
 
+// Speculates implements FS. A file takes only the pages that were written or preallocated.
+func (m *Mem) Speculates(string) bool { return false }
+
 func sortedNames(children map[string]*node) []string {
 	names := make([]string, 0, len(children))
 	for name := range children {

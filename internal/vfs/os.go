@@ -117,6 +117,8 @@ func (osFS) Device(dir string) (id uint64, err error) {
 
 func (osFS) BootID(string) string { return string(bytes.TrimSpace(bootID())) }
 
+func (osFS) Speculates(dir string) bool { return speculates(dir) }
+
 // bootID returns Linux's boot ID, which containers share with their host. It is empty on other systems.
 var bootID = sync.OnceValue(func() []byte {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")

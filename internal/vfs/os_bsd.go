@@ -21,6 +21,8 @@ func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name
 
 func preallocate(*os.File, int64, int64) error { return nil }
 
+func speculates(string) bool { return false }
+
 func syncAll(f *os.File) error { return pathError("syncfs", f.Name(), errors.ErrUnsupported) }
 
 func lockFile(f *os.File) error {

@@ -35,6 +35,11 @@ func preallocate(f *os.File, off, n int64) error {
 	return err
 }
 
+func speculates(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Type == unix.XFS_SUPER_MAGIC
+}
+
 // syncAll syncs the file system that holds f. Like fsync, it reports the write errors since f was opened.
 //
 // It requires Linux 5.17, because syncfs hides data write errors before 5.8 and journal errors before 5.17. It also

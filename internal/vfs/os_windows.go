@@ -93,6 +93,8 @@ func openShared(name string) (*os.File, error) {
 
 func preallocate(*os.File, int64, int64) error { return nil }
 
+func speculates(string) bool { return false }
+
 func syncAll(f *os.File) error { return pathError("syncfs", f.Name(), errors.ErrUnsupported) }
 
 // MaxFiles returns 0, because Windows has no practical limit.

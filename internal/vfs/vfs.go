@@ -72,6 +72,10 @@ type FS interface {
 	// BootID identifies the running kernel, whose page cache holds the unsynced writes to dir. They outlive their
 	// process as long as the ID is unchanged and the file system stays attached. It returns "" if the system has no ID.
 	BootID(dir string) string
+	// Speculates reports whether the file system that holds dir preallocates space for every file that grows by appends, as XFS does
+	// ("speculative preallocation"). That space can be as large as the file itself, and counts as used until about five minutes
+	// after the last write. Truncating a file to its own length frees the space at once.
+	Speculates(dir string) bool
 }
 
 // File is an open file. Like *os.File, it is safe for concurrent use, but Close must be the last call.

@@ -97,6 +97,8 @@ func (m mounts) Inodes(dir string) (total, free int64, err error) { return m.dis
 
 func (m mounts) BootID(dir string) string { return m.diskOf(dir).BootID(dir) }
 
+func (m mounts) Speculates(dir string) bool { return m.diskOf(dir).Speculates(dir) }
+
 func (m mounts) Rename(oldName, newName string) error {
 	disk := m.diskOf(oldName)
 	if disk != m.diskOf(newName) {
