@@ -66,6 +66,7 @@ func corruptOneReplica(t *testing.T, r *rand.Rand, file string, corruption chaos
 	m := d.c.Machines[d.partition().Replicas[replica]-1]
 	stopModes[r.IntN(len(stopModes))].end(m)
 	m.startCorrupted(t, r, file, corruption)
+	d.c.awaitServing(t) // until then, a broker may report the ISR from before the restart
 	d.awaitFullISR()
 	if m != first {
 		first.Kill()

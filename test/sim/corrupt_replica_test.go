@@ -260,7 +260,7 @@ func (d partitionFixture) fetch(m *Machine, n int64) {
 		req.Topics = append(req.Topics, topic)
 		resp, err := d.client.Broker(m.Number).Request(context.Background(), req)
 		if err != nil {
-			d.t.Fatal(err)
+			d.t.Fatalf("fetch from machine %d: %v\n%s", m.Number, err, d.c.Log())
 		}
 		code := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode
 		rejected = code != 0
