@@ -392,6 +392,9 @@ func (g *generator) number(name string) (int64, bool) {
 // batchTime is the timestamp of all generated batches. It is recent enough for every timestamp limit.
 var batchTime = time.Now().UnixMilli() / 1000 * 1000
 
+// lz4Codec is the number of LZ4 in the attributes of a batch.
+const lz4Codec = 3
+
 // batch generates the records field of a Produce request: a valid batch or one of many invalid ones.
 func (g *generator) batch() []byte {
 	b := g.validBatch()
@@ -464,6 +467,11 @@ func (g *generator) batch() []byte {
 		b.ProducerID, b.ProducerEpoch, b.FirstSequence = 7, -1, 0
 		return b.Encode()
 	case 24:
+		// The last byte of an LZ4 frame belongs to its content checksum, which Jocko verifies and Kafka ignores (decision 0003).
+		// Accepting that difference would also hide every other UNKNOWN_SERVER_ERROR for a batch that Kafka stores.
+		if b.Codec == lz4Codec {
+			b.Codec = 0
+		}
 		return patched(func(p []byte) { p[len(p)-1] = 0x7f }) // inside the last record
 	case 25:
 		return patched(func(p []byte) { binary.BigEndian.PutUint32(p[8:], 10) }) // batch length

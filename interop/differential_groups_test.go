@@ -181,6 +181,8 @@ func (c *consumer) useShortSession() {
 	requestUntilReady(c.p, c.heartbeatRequest(), func(r *kmsg.ConsumerGroupHeartbeatResponse) bool {
 		return r.HeartbeatIntervalMillis == 100
 	})
+	// Kafka may have applied the configs in the middle of that heartbeat, after it had started a session of the old length.
+	c.heartbeat()
 }
 
 // groupConfigEffect changes a consumer group's heartbeat interval and checks that its members receive it.

@@ -274,6 +274,9 @@ func (d *differential) send(i int, p plannedRequest) {
 	if *differentialTrace {
 		d.t.Logf("%s: %s\n  Kafka: %v\n  ours:  %v", label, requestText(req), theirs, ours)
 	}
+	if list, ok := req.(*kmsg.ListOffsetsRequest); ok {
+		d.dropDeletedMaxTimestamps(list, theirs, ours)
+	}
 	before := d.diverged
 	d.compare(p, label, req, theirs, ours)
 	if pr, ok := req.(*kmsg.ProduceRequest); ok && (pr.Acks == 0 && theirs.status == "closed" ||
@@ -285,6 +288,33 @@ func (d *differential) send(i int, p plannedRequest) {
 	}
 	if slices.Contains(mutatingAPIs, p.key) {
 		d.awaitSameState(label)
+	}
+}
+
+// dropDeletedMaxTimestamps removes a partition's offset and timestamp from both outcomes if the request asks for the largest
+// timestamp, and Kafka has answered with a record below its log start offset. Jocko ignores deleted records (decision 0010).
+// The table of accepted differences cannot express this case, because that table sees neither the request nor the log.
+func (d *differential) dropDeletedMaxTimestamps(req *kmsg.ListOffsetsRequest, theirs, ours outcome) {
+	const earliestTimestamp, maxTimestamp = -2, -3
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			path := fmt.Sprintf(".Topics.%s.Partitions.%d", t.Topic, p.Partition)
+			offset, err := strconv.ParseInt(theirs.tree[path+".Offset"], 10, 64)
+			if p.Timestamp != maxTimestamp || err != nil || offset < 0 {
+				continue
+			}
+			starts, err := wire.Offsets(d.t.Context(), d.theirs.broker.Addr, t.Topic, p.Partition+1, earliestTimestamp)
+			if err != nil {
+				d.t.Fatal(err)
+			}
+			if offset >= starts[p.Partition] {
+				continue
+			}
+			for _, tree := range []map[string]string{theirs.tree, ours.tree} {
+				delete(tree, path+".Offset")
+				delete(tree, path+".Timestamp")
+			}
+		}
 	}
 }
 

@@ -139,6 +139,10 @@ func (n normalizer) slice(v reflect.Value, name string) any {
 			panic(err) // the tree holds only maps, slices and strings
 		}
 		keys[i], order[i] = string(text), i
+		// Sort groups by their names first, so that an accepted difference in one group's error code does not move the others.
+		if fields, ok := out[i].(map[string]any); ok && fields["Group"] != nil {
+			keys[i] = fmt.Sprint(fields["Group"], " ", keys[i])
+		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return strings.Compare(keys[a], keys[b]) })
 	sorted := make([]any, len(out))
