@@ -605,6 +605,49 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 	})
 }
 
+// TestCrashWhileInstallingSnapshot restarts a follower from every state that its disk had while the follower installed the
+// leader's snapshot. The follower must catch up from each of those states.
+func TestCrashWhileInstallingSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQuorum(t, 3, func(m *member) {
+			m.opt.SegmentBytes, m.opt.TrailingEntries, m.opt.SnapshotEntries = 1500, 2, 1<<40
+		})
+		q.start()
+		leader := q.leader()
+		q.propose(leader, "common", q.members...)
+		follower := q.followers(leader)[0]
+		follower.stop()
+		for i := range 50 {
+			q.propose(leader, fmt.Sprint("v", i))
+		}
+		ok(t, leader.node.instance.raft.Snapshot().Error())
+		time.Sleep(time.Minute) // lets the leader give up the request that it prepared before its snapshot
+		firstOp := follower.disk.Ops()
+		follower.start()
+		q.catchUp(follower)
+		if slices.Contains(q.history[follower.id], "v30") {
+			t.Fatal("the follower caught up without a snapshot")
+		}
+		follower.stop()
+
+		for op := firstOp; op <= follower.disk.Ops(); op++ {
+			for _, policy := range vfs.Policies() {
+				follower.opt.FS = follower.disk.CrashAt(op, policy, 0)
+				follower.start()
+				index, err := leader.node.Propose(t.Context(), []metadata.Record{setting("k", "end")})
+				ok(t, err)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				err = follower.node.opt.Store.WaitApplied(ctx, index)
+				cancel()
+				follower.stop()
+				if err != nil {
+					t.Fatalf("after a crash at operation %d with policy %s, the follower did not catch up: %v", op, policy, err)
+				}
+			}
+		}
+	})
+}
+
 // TestOverTCP runs the servers over real sockets and restarts one of them.
 func TestOverTCP(t *testing.T) {
 	q := newQuorum(t, 3, func(m *member) {

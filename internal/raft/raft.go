@@ -405,6 +405,9 @@ func (s *storage) load(f *fsm) error {
 		}
 		snapshotIndex = metas[0].Index
 	}
+	if err := s.discardSupersededLog(); err != nil {
+		return err
+	}
 	first, err := s.logs.FirstIndex()
 	if err != nil {
 		return err

@@ -111,6 +111,9 @@ const termGap = 1 << 20
 
 // recover appends a single-server configuration followed by records. It changes nothing if records is empty.
 func (s *storage) recover(directory protocol.UUID, records []metadata.Record) (result Survivor, err error) {
+	if err := s.discardSupersededLog(); err != nil {
+		return result, err
+	}
 	if result.LastIndex, result.LastTerm, err = s.lastEntry(); err != nil {
 		return result, err
 	}

@@ -102,6 +102,37 @@ func openStorage(o storageOptions) (_ *storage, err error) {
 	return s, err
 }
 
+// discardSupersededLog completes the installation of a leader's snapshot that a shutdown or a crash has interrupted. Raft first
+// saves that snapshot, and then deletes the follower's old log. If the old log remained, the next append would leave a gap in the
+// log, which raft-wal rejects at every start.
+//
+// The rule is that of section 7 of the Raft paper: a log is kept only if it continues the newest snapshot. The snapshot contains
+// every committed entry of a log that is discarded. The caller must have decoded that snapshot, so that a version of Jocko that
+// cannot read the snapshot changes no files.
+func (s *storage) discardSupersededLog() error {
+	snapshots, err := s.snaps.List()
+	if err != nil || len(snapshots) == 0 {
+		return err
+	}
+	snapshot := snapshots[0]
+	first, firstErr := s.logs.FirstIndex()
+	last, lastErr := s.logs.LastIndex()
+	if err := errors.Join(firstErr, lastErr); err != nil || last == 0 {
+		return err
+	}
+	// The log's copy of the snapshot's last entry may be compacted away, or corrupt. Neither case shows a conflict.
+	var entry hraft.Log
+	_, readErr := s.logs.read(snapshot.Index, &entry)
+	conflictsWithSnapshot := readErr == nil && entry.Term != snapshot.Term
+	endsBeforeSnapshot := last < snapshot.Index
+	if !conflictsWithSnapshot && !endsBeforeSnapshot {
+		return nil
+	}
+	s.log.Warn("discarding metadata log entries that a newer snapshot replaces",
+		"dir", s.dir, "first", first, "last", last, "snapshot", snapshot.Index)
+	return s.logs.DeleteRange(first, last)
+}
+
 func (s *storage) path(name string) string { return filepath.Join(s.dir, name) }
 
 func (s *storage) makeDir() error {
