@@ -94,6 +94,10 @@ func observeTiering(t *testing.T, kind brokers.Kind, began time.Time) map[string
 	const lastSegment = 36
 	s.produce()
 	s.await("all sealed segments are evicted", func() bool { return s.listOffset(-4, 0).Offset >= lastSegment })
+	if kind != brokers.Kafka {
+		// Jocko uploads the active segment at its next checkpoint. A fast machine would otherwise finish the observations before that.
+		s.await("the active segment is uploaded", func() bool { return s.listOffset(-6, 0).Offset == s.listOffset(-1, 0).Offset })
+	}
 	s.observe("evicted")
 	s.deleteRecords("into the archive", 11)
 	s.observe("trimmed")
