@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -166,6 +167,11 @@ func runWithSASLSSL(t *testing.T) *runningNode {
 	})
 }
 
+// tempBucketURL returns the URL of a bucket in a temporary directory. A bucket is on the real file system, even if the node's logs are not.
+func tempBucketURL(t *testing.T) string {
+	return "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/")
+}
+
 // After some activity, exactly the declared (and thus documented) metrics are exposed.
 func TestScrapeHasEveryMetric(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -193,7 +199,7 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 
 		exposed := scrape(t, n).names()
 		maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
-		withRegistry := run(t, Env{}, config.Map{"admin.listener": "127.0.0.1:0", "schema.registry.listener": "0", "remote.storage.url": "file:///bucket"})
+		withRegistry := run(t, Env{}, config.Map{"admin.listener": "127.0.0.1:0", "schema.registry.listener": "0", "remote.storage.url": tempBucketURL(t)})
 		withRegistry.registry.Call(t.Context(), &protocol.CallSchemaRegistryRequest{Method: "GET", Target: "/subjects"})
 		if err := withRegistry.controller.UpdateMirrors(t.Context(), func(*metadata.Image) ([]metadata.Record, error) {
 			return []metadata.Record{&protocol.MirrorRecord{Name: "m", Id: protocol.UUID{1}, Paused: true}}, nil
@@ -539,7 +545,7 @@ func TestTieredTopicHasNoTimeUntilFull(t *testing.T) {
 	for _, isTiered := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			n := runWithMetrics(t, Env{FS: vfs.NewVolatile()}, config.Map{
-				"remote.storage.url": "file:///bucket", "log.remote.storage.enable": strconv.FormatBool(isTiered),
+				"remote.storage.url": tempBucketURL(t), "log.remote.storage.enable": strconv.FormatBool(isTiered),
 			})
 			createTopic(t, n, "t")
 			time.Sleep(time.Minute)
