@@ -23,6 +23,12 @@ var (
 		Importance: Medium,
 		Doc:        "Selector for a consumer's preferred read replica. If not set, consumers read from the leader. The rack-aware selector chooses an in-sync replica in the consumer's rack (client.rack), if there is one.",
 	})}
+	NumReplicaFetchers = Int{declare(Brokers, Key{
+		Name: "num.replica.fetchers", Type: TypeInt, Default: "1", Rule: atLeast(1), Importance: High, Mode: ClusterWide,
+		DefaultNote: "if not set, one for every four CPUs, from 1 to 8, and fewer in a cluster of more than five brokers; Kafka's default is 1.",
+		Doc: "Number of fetchers with which a broker replicates from each leader, each on its own connection. " +
+			"A broker uses at most 64 for each leader, and 512 for all leaders together. If not set, the number follows the broker's CPUs.",
+	})}
 	ReplicaFetchWaitMaxMs = Millis{declare(Brokers, Key{
 		Name: "replica.fetch.wait.max.ms", Type: TypeInt, Default: "500", Importance: High,
 		Doc: "How long a leader waits for new records before responding to a follower's fetch. While there is no traffic, the wait grows to at most eight times this value.",

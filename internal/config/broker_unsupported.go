@@ -235,12 +235,6 @@ var _ = []*Key{
 		Doc: "How long a broker tries to report a failed log directory to the controller before it shuts down.",
 	}),
 	declare(Brokers, Key{
-		Name: "num.replica.fetchers", Type: TypeInt, Default: "1", Rule: atLeast(1),
-		Importance: High, Mode: ClusterWide,
-		Status: Unsupported, Reason: notConfigurable,
-		Doc: "Number of fetchers per source broker.",
-	}),
-	declare(Brokers, Key{
 		Name: "replica.fetch.min.bytes", Type: TypeInt, Default: "1", Importance: High,
 		Status: Unsupported, Reason: notConfigurable,
 		Doc: "Minimum bytes that a leader accumulates before responding to a follower's fetch.",

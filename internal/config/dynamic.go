@@ -175,10 +175,11 @@ func checkIgnored(before, after *Broker, source Source, set map[string]string) e
 	return nil
 }
 
-// threadCounts are the keys that one change can at most halve or double, as in Kafka.
+// threadCounts are the keys that one change can at most halve or double, as in Kafka. Kafka also lists
+// num.replica.fetchers, whose default here differs from broker to broker, and so gives no value to compare with.
 var threadCounts = []string{
 	"background.threads", "log.cleaner.threads", "num.io.threads", "num.network.threads",
-	"num.recovery.threads.per.data.dir", "num.replica.fetchers",
+	"num.recovery.threads.per.data.dir",
 	"remote.log.manager.copier.thread.pool.size", "remote.log.manager.expiration.thread.pool.size",
 	"remote.log.manager.follower.thread.pool.size", "remote.log.reader.threads",
 }

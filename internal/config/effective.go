@@ -36,6 +36,14 @@ func ReplicationFactor(l Lookup, brokers int) int {
 	return max(min(3, brokers), 1)
 }
 
+// ConfiguredReplicaFetchers returns num.replica.fetchers, or 0 if it is not set.
+func ConfiguredReplicaFetchers(l Lookup) int {
+	if !NumReplicaFetchers.IsSet(l) {
+		return 0
+	}
+	return NumReplicaFetchers.In(l)
+}
+
 // ShareInitializeRetryInterval returns the effective group.share.initialize.retry.interval.ms. An attempt gets at least
 // as long as one write of the coordinator, or it might never complete.
 func ShareInitializeRetryInterval(l Lookup) time.Duration {

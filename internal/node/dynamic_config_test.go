@@ -69,6 +69,8 @@ func expectedCode(k *config.Key, value string, kafka protocol.Error) protocol.Er
 	case k.Type == config.TypeClass && value == k.Default && k.Null && kafka != 0,
 		k.Name == "metric.reporters" && value != ",":
 		return 0 // no class is loaded
+	case k == config.NumReplicaFetchers.Key && (value == "3" || value == "2147483647"):
+		return 0 // a change need not stay within twice the current value (decision 0083)
 	case strings.HasSuffix(k.Name, ".throttled.replicas") && value == ",":
 		return protocol.ErrInvalidConfig
 	}

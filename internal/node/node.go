@@ -294,6 +294,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	n.setLogLevel(next)
 	n.dirs.Moves.Set(config.ReplicaAlterLogDirsIoMaxBytesPerSecond.In(cfg))
 	if n.replicating != nil {
+		n.replicating.SetFetcherCount(config.ConfiguredReplicaFetchers(cfg))
 		n.replicating.Leader.Set(config.LeaderReplicationThrottledRate.In(cfg))
 		n.replicating.Follower.Set(config.FollowerReplicationThrottledRate.In(cfg))
 		n.replicating.SetReassignmentRate(config.ReassignmentThrottledRate.In(cfg))

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -26,11 +27,16 @@ func newReplication(n *Node) *replication.Replication {
 // replicationLimits returns the fetch limits for a process that may use memory bytes. Kafka accepts a wait
 // time or partition size of 0, but between nodes those values request no records, so they are raised to 1.
 func replicationLimits(memory int64, l config.Lookup) replication.Limits {
-	return replication.Limits{
+	limits := replication.Limits{
 		Wait:           max(config.ReplicaFetchWaitMaxMs.In(l), time.Millisecond),
 		Backoff:        config.ReplicaFetchBackoffMs.In(l),
 		PartitionBytes: int32(max(config.ReplicaFetchMaxBytes.In(l), 1)),
-		Bytes:          int32(bufferSize(memory, 32, config.ReplicaFetchResponseMaxBytes, l)),
+		Bytes:          int32(config.ReplicaFetchResponseMaxBytes.In(l)),
+		CPUs:           runtime.GOMAXPROCS(0),
 		FollowerReads:  config.ReplicaSelectorClass.In(l) == config.RackAware,
 	}
+	if !config.ReplicaFetchResponseMaxBytes.IsSet(l) {
+		limits.BytesPerLeader = max(memory, 0) / 32
+	}
+	return limits
 }

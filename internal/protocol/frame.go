@@ -61,6 +61,17 @@ func (f *Frame) Bytes() []byte { return f.buf[:f.n:f.n] }
 // Cap returns the frame's memory footprint in bytes.
 func (f *Frame) Cap() int { return cap(f.buf) }
 
+// Reuse changes the frame's length to n bytes, so that the caller can fill it again. It reports false and changes
+// nothing if the frame is too small, or if the caller's reference is not the only one.
+func (f *Frame) Reuse(n int) bool {
+	if n > cap(f.buf) || f.refs.Load() != 1 {
+		return false
+	}
+	f.poison()
+	f.n = n
+	return true
+}
+
 // Retain adds a reference.
 func (f *Frame) Retain() {
 	if f.refs.Add(1) <= 1 {

@@ -16,6 +16,10 @@ type FetchRequest struct {
 	Topics              []FetchRequestFetchTopic     // v0+
 	ForgottenTopicsData []FetchRequestForgottenTopic // v7+
 	RackId              string                       // v11+
+	// Between brokers: increases whenever the follower divides its partitions among its fetchers anew. The first request of a later generation ends all sessions of the earlier one.
+	FetcherGeneration int32 // v18+, tag 10000, Jocko extension
+	// Between brokers: the follower's fetcher, from 0 to 63. The leader keeps one fetch session for each.
+	FetcherIndex int32 // v18+, tag 10001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -84,6 +88,12 @@ func (m *FetchRequest) encode(e *Encoder, version int16) {
 		if version >= 15 && m.ReplicaState != (FetchRequestReplicaState{ReplicaId: -1, ReplicaEpoch: -1}) {
 			tags++
 		}
+		if version >= 18 && m.FetcherGeneration != 0 {
+			tags++
+		}
+		if version >= 18 && m.FetcherIndex != 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.ClusterId != nil {
 			at := e.beginTag(0)
@@ -93,6 +103,16 @@ func (m *FetchRequest) encode(e *Encoder, version int16) {
 		if version >= 15 && m.ReplicaState != (FetchRequestReplicaState{ReplicaId: -1, ReplicaEpoch: -1}) {
 			at := e.beginTag(1)
 			m.ReplicaState.encode(e, version)
+			e.endTag(at)
+		}
+		if version >= 18 && m.FetcherGeneration != 0 {
+			at := e.beginTag(10000)
+			e.Int32(m.FetcherGeneration)
+			e.endTag(at)
+		}
+		if version >= 18 && m.FetcherIndex != 0 {
+			at := e.beginTag(10001)
+			e.Int32(m.FetcherIndex)
 			e.endTag(at)
 		}
 	}
@@ -132,6 +152,8 @@ func (m *FetchRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.RackId = ""
 	}
+	m.FetcherGeneration = 0
+	m.FetcherIndex = 0
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -140,6 +162,10 @@ func (m *FetchRequest) decode(d *Decoder, version int16) {
 				m.ClusterId = d.nullString(true, true, m.ClusterId)
 			case tag == 1 && version >= 15:
 				m.ReplicaState.decode(d, version)
+			case tag == 10000 && version >= 18:
+				m.FetcherGeneration = d.Int32()
+			case tag == 10001 && version >= 18:
+				m.FetcherIndex = d.Int32()
 			default:
 				d.skipRest()
 			}
@@ -400,6 +426,8 @@ type FetchResponse struct {
 	SessionId      int32                                 // v7+
 	Responses      []FetchResponseFetchableTopicResponse // v0+
 	NodeEndpoints  []FetchResponseNodeEndpoint           // v16+, tag 0
+	// Between brokers: the leader understands FetcherGeneration and FetcherIndex. Otherwise the follower must use one fetcher.
+	SupportsFetchers bool // v18+, tag 10000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -450,6 +478,9 @@ func (m *FetchResponse) encode(e *Encoder, version int16) {
 		if version >= 16 && len(m.NodeEndpoints) > 0 {
 			tags++
 		}
+		if version >= 18 && m.SupportsFetchers {
+			tags++
+		}
 		e.UVarint(tags)
 		if version >= 16 && len(m.NodeEndpoints) > 0 {
 			at := e.beginTag(0)
@@ -457,6 +488,11 @@ func (m *FetchResponse) encode(e *Encoder, version int16) {
 			for i := range m.NodeEndpoints {
 				m.NodeEndpoints[i].encode(e, version)
 			}
+			e.endTag(at)
+		}
+		if version >= 18 && m.SupportsFetchers {
+			at := e.beginTag(10000)
+			e.Bool(m.SupportsFetchers)
 			e.endTag(at)
 		}
 	}
@@ -477,12 +513,15 @@ func (m *FetchResponse) decode(d *Decoder, version int16) {
 	}
 	m.Responses = decodeStructs(d, m.Responses, d.arrayLen(flex, false, 3), version)
 	m.NodeEndpoints = m.NodeEndpoints[:0]
+	m.SupportsFetchers = false
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
 			switch {
 			case tag == 0 && version >= 16:
 				m.NodeEndpoints = decodeStructs(d, m.NodeEndpoints, d.arrayLen(true, false, 11), version)
+			case tag == 10000 && version >= 18:
+				m.SupportsFetchers = d.Bool()
 			default:
 				d.skipRest()
 			}

@@ -24,20 +24,28 @@ func (r *Replicas) Leased() bool { return r.lease == nil || r.lease() > 0 }
 // leadership off a stalled disk without waiting for the lease, and that disk may also hold the metadata log.
 func (p *Partition) hasValidLease() bool { return p.replicas.Leased() && p.Health().Stall() == 0 }
 
-// RecordFetch records that a follower has sent a Fetch request, with or without partitions.
-func (r *Replicas) RecordFetch(follower metadata.BrokerID) {
+// A fetcherKey identifies one fetcher of one follower process, and so one connection.
+type fetcherKey struct {
+	follower    metadata.BrokerID
+	brokerEpoch int64
+	fetcher     isr.FetcherID
+}
+
+// RecordFetch records that a follower's fetcher has sent a Fetch request, with or without partitions.
+func (r *Replicas) RecordFetch(follower metadata.BrokerID, brokerEpoch int64, fetcher isr.FetcherID) {
 	if r.lease != nil && r.lease() <= r.session/2 { // only needed once the lease is overdue
-		r.lastFetch.Store(follower, time.Now())
+		r.lastFetch.Store(fetcherKey{follower, brokerEpoch, fetcher}, time.Now())
 	}
 }
 
 // isolatedLocked reports whether the leader has no lease and has lost contact with a possible successor. A follower
-// may leave a partition out of its fetches while it flushes, so its other fetches count for up to the maximum lag.
+// may leave a partition out of its fetches while it flushes, so the other fetches of the partition's own fetcher count
+// for up to the maximum lag. Those of other fetchers do not count, because only this one's connection may be stuck.
 func (p *Partition) isolatedLocked(l *leader) bool {
 	r := p.replicas
 	return !r.Leased() && l.AnySuccessor(&p.state, p.config.Load().unclean, func(f *isr.Progress) bool {
 		silence := time.Since(f.LastFetch)
-		if last, ok := r.lastFetch.Load(f.ID); ok && silence < r.maxLag {
+		if last, ok := r.lastFetch.Load(fetcherKey{f.ID, f.BrokerEpoch, f.Fetcher}); ok && silence < r.maxLag {
 			silence = min(silence, time.Since(last.(time.Time)))
 		}
 		return silence >= r.session

@@ -137,10 +137,28 @@ func TestFlushingFollowerDoesNotIsolateLeader(t *testing.T) {
 		f.replicas.maxLag = 10 * time.Second
 		for _, want := range []error{nil, nil, protocol.ErrNotLeaderOrFollower} {
 			time.Sleep(4 * time.Second)
-			f.replicas.RecordFetch(2)
+			f.replicas.RecordFetch(2, 0, isr.FetcherID{})
 			if _, err := f.append(p, 1, 10, true); !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
 		}
 	})
+}
+
+// The partition's own fetcher may have a stuck connection, whatever the follower's other fetchers do.
+func TestOtherFetcherDoesNotEndIsolation(t *testing.T) {
+	for name, other := range map[string]fetcherKey{
+		"another index":        {2, 0, isr.FetcherID{Index: 1}},
+		"a later generation":   {2, 0, isr.FetcherID{Generation: 1}},
+		"a restarted follower": {2, 1, isr.FetcherID{}},
+	} {
+		withoutLease(t, []int32{self, 2}, func(t *testing.T, f *fixture, p *Partition) {
+			f.replicas.maxLag = 10 * time.Second
+			time.Sleep(4 * time.Second)
+			f.replicas.RecordFetch(other.follower, other.brokerEpoch, other.fetcher)
+			if _, err := f.append(p, 1, 10, true); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
+				t.Errorf("after a fetch of %s: got %v, want an isolated leader", name, err)
+			}
+		})
+	}
 }

@@ -20,7 +20,7 @@ import (
 
 // Replicas is the set of partitions that have a replica on this broker. Its Apply method is a metadata publisher.
 type Replicas struct {
-	lastFetch sync.Map // follower's metadata.BrokerID to the time.Time of its last Fetch; see RecordFetch
+	lastFetch sync.Map // from a fetcherKey to the time.Time of its last Fetch; see RecordFetch
 
 	// Rebuilds counts the stale replicas that were quarantined to be rebuilt.
 	Rebuilds atomic.Int64

@@ -17,8 +17,8 @@ const (
 	catchUpReadTimeout = time.Millisecond
 )
 
-// catchUpLimit limits the already committed records in the responses of one session. All partitions share the
-// follower's connection, so producers of its in-sync partitions wait while it receives and appends those records.
+// catchUpLimit limits the already committed records in the responses of one session. Its partitions share one
+// connection, so producers of its in-sync partitions wait while the follower receives and appends those records.
 // The limit at most doubles their wait, unless that is below a millisecond, and applies only while the broker has
 // producers. It sets the size of the steps between which the follower pauses; see fetcher.pace.
 type catchUpLimit struct {

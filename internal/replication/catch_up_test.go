@@ -126,7 +126,7 @@ func TestCatchUpWithLargeBatches(t *testing.T) {
 		f.commit(batch(30_000, 0, 0))
 		f.bytesFrom(0)
 		synctest.Wait()
-		s := f.moves.sessions.byFollower[2]
+		s := f.moves.sessions.byFollower[2].byFetcher[0]
 		b := responseBuilder{
 			session: s, remainingBytes: 10 << 20, catchUpBytes: minCatchUpBytes,
 			topics: make([]protocol.FetchResponseFetchableTopicResponse, 1),
@@ -150,7 +150,7 @@ func TestCatchUpBelowMinISRGoesFirst(t *testing.T) {
 			f.configure(f.broker, "min.insync.replicas", minISR)
 			f.bytesFrom(0)
 			synctest.Wait()
-			sp := *f.moves.sessions.byFollower[2].partitions[keyOf(f.replica())]
+			sp := *f.moves.sessions.byFollower[2].byFetcher[0].partitions[keyOf(f.replica())]
 			var q catchUpQueue
 			q.push(&sessionPartition{})
 			q.push(&sp)
@@ -167,7 +167,7 @@ func TestCatchUpReadDoesNotHoldSession(t *testing.T) {
 		f := newScriptedFollower(t, 0)
 		f.commitBytes(1 << 20)
 		f.bytesFrom(0)
-		session := f.moves.sessions.byFollower[2]
+		session := f.moves.sessions.byFollower[2].byFetcher[0]
 		f.readTime.Store(int64(50 * time.Millisecond))
 		defer f.readTime.Store(0)
 		time.AfterFunc(10*time.Millisecond, func() {
@@ -296,9 +296,11 @@ func TestSessionsForgetDeletedTopics(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		for id, s := range leader.moves.sessions.byFollower {
-			if n := len(s.partitions); n > 0 {
-				t.Errorf("session of broker %d has %d partitions, want 0", id, n)
+		for id, follower := range leader.moves.sessions.byFollower {
+			for _, s := range follower.byFetcher {
+				if s != nil && len(s.partitions) > 0 {
+					t.Errorf("session of broker %d has %d partitions, want 0", id, len(s.partitions))
+				}
 			}
 		}
 	})

@@ -155,8 +155,9 @@ func (w *testCluster) consume(ctx context.Context, partitions int, h *history) {
 	}
 }
 
-// TestAcknowledgedRecordsSurviveFaults injects kills, power failures, network partitions and message loss. Every
-// acknowledged or consumed record must end up on all replicas.
+// TestAcknowledgedRecordsSurviveFaults injects kills, power failures, network partitions, message loss, stalled
+// connections and changes of the number of fetchers. Every acknowledged or consumed record must end up on
+// all replicas.
 func TestAcknowledgedRecordsSurviveFaults(t *testing.T) {
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -170,6 +171,7 @@ const partitions = 2
 func runHistory(t *testing.T, seed uint64, trace io.Writer) {
 	w := newTestCluster(t, seed)
 	w.trace = trace
+	w.fetcherCount = 4
 	for id := 1; id <= 3; id++ {
 		w.start(metadata.BrokerID(id), vfs.NewMem())
 	}
@@ -218,6 +220,7 @@ func (w *testCluster) injectFaults(durable bool) {
 		if w.fullyReplicated(partitions) && w.allRegistered() {
 			lossy = 0
 		}
+		w.disturbFetchers()
 		id := 1 + w.n(3)
 		fs, dead := off[id]
 		switch what := w.n(10); {
@@ -247,6 +250,18 @@ func (w *testCluster) injectFaults(durable bool) {
 		if fs, dead := off[id]; dead {
 			w.start(metadata.BrokerID(id), fs)
 		}
+	}
+}
+
+// disturbFetchers may stall one of a broker's fetchers, or change their number. That overlaps with the other faults.
+func (w *testCluster) disturbFetchers() {
+	b := w.anyLiveBroker()
+	switch what := w.n(4); {
+	case b == nil:
+	case what == 0:
+		b.stallFetcher(w.n(partitions), time.Duration(w.n(8000))*time.Millisecond)
+	case what == 1:
+		b.moves.SetFetcherCount(1 + w.n(4))
 	}
 }
 

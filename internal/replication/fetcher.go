@@ -31,19 +31,18 @@ const diskTimeout = 100 * time.Millisecond
 // maxIdleDoublings bounds how often MaxWaitMs doubles, starting at Limits.Wait, while the leader is idle.
 const maxIdleDoublings = 3
 
-// fetcher replicates all local partitions that one broker leads, like Kafka's ReplicaFetcherThread. The connection's
-// reader applies each response and sends the next long poll. The fetcher's own goroutine handles all other events:
-// assignments, backoffs, flushes and truncations.
+// fetcher replicates its share of the local partitions that one broker leads, like Kafka's ReplicaFetcherThread. The
+// connection's reader applies each response and sends the next long poll. The fetcher's own goroutine handles all other
+// events: assignments, backoffs, flushes and truncations.
 type fetcher struct {
 	*Replication
-	tasks   *sync.WaitGroup // goroutines that Run waits for
-	leader  metadata.BrokerID
-	log     *slog.Logger
-	watcher *replica.Watcher
+	group    *fetcherGroup
+	id       isr.FetcherID
+	maxBytes int32 // of a response
+	log      *slog.Logger
+	watcher  *replica.Watcher
 	// inbox is marked when an assignment is submitted.
 	inbox *replica.Watch
-
-	disks commitlog.Isolator
 
 	mu          sync.Mutex
 	assignments []assignment
@@ -53,7 +52,7 @@ type fetcher struct {
 	marked        []*replica.Watch // reused by collectDirty
 	partitions    map[protocol.TopicIDPartition]*fetchState
 	dirty         []*fetchState // partitions whose position goes into the next Fetch, without duplicates
-	session       int32         // fetch session ID, incremented for each new session
+	session       int32         // fetch session ID; see fetcherGroup.lastSession
 	epoch         int32         // session epoch: fetches sent in this session
 	poll          *call         // the running sequence of long polls, or nil
 	update        *call         // in-flight Fetch with MaxWaitMs=0, or nil
@@ -73,29 +72,30 @@ func keyOf(p *replica.Partition) protocol.TopicIDPartition {
 	return protocol.TopicIDPartition{TopicID: p.TopicID, Partition: p.Index}
 }
 
-// fetchState is a fetcher's state for one partition.
+// fetchState is a fetcher's state for one partition. It moves to another fetcher when a new generation begins.
 type fetchState struct {
 	partition *replica.Partition
-	watch     *replica.Watch
-	epoch     record.LeaderEpoch
-	reported  bool             // the leader has the current position and has not responded yet
-	queued    bool             // in fetcher.dirty
-	noSpace   bool             // paused for lack of disk space; see checkSpace
-	rejected  bool             // the last response had a corrupt batch
-	awaited   bool             // the last response reached the leader's high watermark, so producers wait for the next position
-	backoff   time.Duration    // backoff after the last error, or 0
-	backlog   throttle.Backlog // in offsets, while the replica is catching up
-	busy      atomic.Bool      // truncating, backing off or throttled
+	// watch belongs to the current fetcher. It is atomic because a truncation or a timer that an earlier fetcher has
+	// started may call resume at any time.
+	watch    atomic.Pointer[replica.Watch]
+	epoch    record.LeaderEpoch
+	reported bool             // the leader has the current position and has not responded yet
+	queued   bool             // in fetcher.dirty
+	noSpace  bool             // paused for lack of disk space; see checkSpace
+	rejected bool             // the last response had a corrupt batch
+	awaited  bool             // the last response reached the leader's high watermark, so producers wait for the next position
+	backoff  time.Duration    // backoff after the last error, or 0
+	backlog  throttle.Backlog // in offsets, while the replica is catching up
+	busy     atomic.Bool      // truncating, backing off or throttled
 }
 
 // call is a running rpc.Fetcher.Fetch.
 type call struct{ cancel context.CancelFunc }
 
-func newFetcher(r *Replication, leader metadata.BrokerID, tasks *sync.WaitGroup) *fetcher {
+func newFetcher(g *fetcherGroup, id isr.FetcherID, maxBytes int32) *fetcher {
 	f := &fetcher{
-		Replication: r, tasks: tasks, leader: leader, log: r.Logger.With("leader", leader),
-		watcher: replica.NewWatcher(), partitions: make(map[protocol.TopicIDPartition]*fetchState),
-		disks: commitlog.Isolator{Timeout: diskTimeout}, owner: make(chan struct{}, 1),
+		Replication: g.Replication, group: g, id: id, maxBytes: maxBytes, log: g.Logger.With("leader", g.leader, "fetcher", id.Index),
+		watcher: replica.NewWatcher(), partitions: make(map[protocol.TopicIDPartition]*fetchState), owner: make(chan struct{}, 1),
 	}
 	f.inbox = f.watcher.NewWatch(nil)
 	return f
@@ -112,7 +112,8 @@ func (f *fetcher) submit(a assignment) {
 func (f *fetcher) lock()   { f.owner <- struct{}{} }
 func (f *fetcher) unlock() { <-f.owner }
 
-// run fetches until ctx ends.
+// run fetches until ctx ends. Afterwards the fetcher applies no further response, and f.partitions has the partitions
+// that a new generation must continue to fetch.
 func (f *fetcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		f.lock()
@@ -133,9 +134,22 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 	f.lock()
 	defer f.unlock()
+	f.applyAssignments()
 	for _, fs := range f.partitions {
-		fs.partition.Unwatch(fs.watch)
+		fs.partition.Unwatch(fs.watch.Load())
 	}
+}
+
+// adopt adds a partition that is new, or whose previous fetcher has stopped. A partition that is busy stays so, which
+// keeps this fetcher from overtaking a truncation that the previous one has started.
+func (f *fetcher) adopt(fs *fetchState) {
+	watch := f.watcher.NewWatch(fs)
+	fs.watch.Store(watch)
+	fs.partition.Watch(watch)
+	f.partitions[keyOf(fs.partition)] = fs
+	fs.reported = false
+	fs.queued = false
+	f.markDirty(fs)
 }
 
 // collectDirty applies new assignments and schedules the partitions that have changed.
@@ -163,7 +177,7 @@ func (f *fetcher) applyAssignments() {
 			if fs.partition != a.partition && a.epoch < 0 {
 				continue // a newer replica of the same partition has replaced it
 			}
-			fs.partition.Unwatch(fs.watch)
+			fs.partition.Unwatch(fs.watch.Load())
 			delete(f.partitions, key)
 			fs = nil
 		}
@@ -172,9 +186,7 @@ func (f *fetcher) applyAssignments() {
 		}
 		if fs == nil {
 			fs = &fetchState{partition: a.partition, epoch: -1}
-			fs.watch = f.watcher.NewWatch(fs)
-			f.partitions[key] = fs
-			a.partition.Watch(fs.watch)
+			f.adopt(fs)
 		}
 		if fs.epoch != a.epoch { // a position reported in an older epoch is void
 			fs.epoch = a.epoch
@@ -216,7 +228,8 @@ func (f *fetcher) buildRequest(longPoll bool) *protocol.FetchRequest {
 	m.ReplicaState = protocol.FetchRequestReplicaState{
 		ReplicaId: int32(f.Store.Self()), ReplicaEpoch: f.Epoch(),
 	}
-	m.MaxBytes = clampResponseBytes(f.Limits.Bytes)
+	m.FetcherGeneration, m.FetcherIndex = f.id.Generation, f.id.Index
+	m.MaxBytes = f.maxBytes
 	f.addDirtyPartitions(m)
 	if longPoll {
 		m.MinBytes = 1
@@ -225,7 +238,7 @@ func (f *fetcher) buildRequest(longPoll bool) *protocol.FetchRequest {
 		return nil
 	}
 	if f.epoch == 0 {
-		f.session++
+		f.session = f.group.lastSession.Add(1)
 	}
 	m.SessionId, m.SessionEpoch = f.session, f.epoch
 	f.epoch++
@@ -276,7 +289,7 @@ func (f *fetcher) nextPosition(fs *fetchState) (isr.FetchPosition, bool) {
 		time.AfterFunc(max(f.Limits.Backoff, diskTimeout), fs.resume)
 		return isr.FetchPosition{}, false
 	}
-	next, _, ok := commitlog.Isolate(&f.disks, fs.partition.Health(), fs.watch, readPosition,
+	next, _, ok := commitlog.Isolate(&f.group.disks, fs.partition.Health(), fs.watch.Load(), readPosition,
 		localReplica{fs.partition, fs.epoch, f.Store.Self()})
 	if !ok || next.throttled && !fs.awaited && f.delayIfThrottled(fs, next.throttle) {
 		return isr.FetchPosition{}, false
@@ -322,9 +335,9 @@ func (f *fetcher) start(ctx context.Context, slot **call, m *protocol.FetchReque
 		f.handleResponse(response, frame)
 		return f.continueCall(slot, c)
 	}
-	f.tasks.Go(func() {
+	f.group.tasks.Go(func() {
 		defer cancel()
-		err := f.Transport.Fetch(ctx, f.leader, m, next)
+		err := f.Transport.Fetch(ctx, f.group.leader, m, next)
 		f.lock()
 		defer f.unlock()
 		if *slot == c && ctx.Err() == nil {
@@ -353,6 +366,7 @@ func (f *fetcher) continueCall(slot **call, c *call) (m *protocol.FetchRequest) 
 
 // handleResponse applies a response of the current session. response aliases frame.
 func (f *fetcher) handleResponse(response *protocol.FetchResponse, frame *protocol.Frame) {
+	f.group.recordCapability(response.SupportsFetchers)
 	if response.ErrorCode != 0 {
 		f.restartSession(protocol.Error(response.ErrorCode))
 		return
@@ -439,7 +453,7 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 	}
 	began := time.Now()
 	// If the disk is blocked, the result is dropped. The next fetch starts wherever the log then ends.
-	res, late, ok := commitlog.Isolate(&f.disks, p.Health(), fs.watch, appendFetched, appendRequest{
+	res, late, ok := commitlog.Isolate(&f.group.disks, p.Health(), fs.watch.Load(), appendFetched, appendRequest{
 		localReplica{p, epoch, f.Store.Self()}, fetched, frame, data.LeaderLogBytes, fs.noSpace, &f.Throttles,
 	})
 	if !ok {
@@ -534,7 +548,7 @@ func (f *fetcher) inheritAndAppend(fs *fetchState, fetched replica.FetchedData) 
 	p, epoch := fs.partition, fs.epoch
 	fetched.Records = bytes.Clone(fetched.Records)
 	fs.busy.Store(true)
-	f.tasks.Go(func() {
+	f.group.tasks.Go(func() {
 		if err := replica.InheritCompaction(p, epoch, fetched.Compaction); err != nil {
 			f.log.Warn("failed to store compaction state", "topic", p.Topic, "partition", p.Index, "error", err)
 			fs.noSpace = vfs.IsNoSpace(err) // the fetcher does not read it while the partition is busy
@@ -565,7 +579,7 @@ func (f *fetcher) truncate(p *replica.Partition, epoch record.LeaderEpoch, diver
 // truncateAsync runs a truncation in the background, so that its disk I/O does not block other partitions.
 func (f *fetcher) truncateAsync(fs *fetchState, truncate func() error) {
 	fs.busy.Store(true)
-	f.tasks.Go(func() {
+	f.group.tasks.Go(func() {
 		if err := truncate(); err != nil {
 			f.log.Warn("failed to truncate log", "topic", fs.partition.Topic,
 				"partition", fs.partition.Index, "error", err)
@@ -579,7 +593,7 @@ func (f *fetcher) truncateAsync(fs *fetchState, truncate func() error) {
 // resume makes the partition eligible for fetching again.
 func (fs *fetchState) resume() {
 	fs.busy.Store(false)
-	fs.watch.Mark()
+	fs.watch.Load().Mark()
 }
 
 // backOffPartition suspends a partition after an error. Other partitions continue (KAFKA-7414).

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -65,9 +66,8 @@ func newFetcherFixtureOn(t *testing.T, fsys vfs.FS, minISR string) *fetcherFixtu
 	if err := replicas.AwaitReconciled(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	f := newFetcher(New(Options{
-		Store: store, Logger: logger, Limits: Limits{Backoff: time.Second}, Pacer: dirs.Pacer(),
-	}), 2, &tasks)
+	r := New(Options{Store: store, Logger: logger, Limits: Limits{Backoff: time.Second}, Pacer: dirs.Pacer()})
+	f := newFetcher(newFetcherGroup(r, 2, &tasks), isr.FetcherID{}, 1<<20)
 	for i := range int32(2) {
 		p, err := replicas.ByName("t", i)
 		if err != nil {

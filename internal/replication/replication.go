@@ -15,6 +15,9 @@
 //	follower <- leader  partition 4 diverges; partition 1 has a new log start offset
 //
 // If a response is lost, the follower starts a new session and reports all positions again.
+//
+// A follower may run several fetchers for one leader. Each has its own connection, session and partitions, and follows
+// this protocol independently of the others; see fetcherGroup.
 package replication
 
 import (
@@ -56,14 +59,30 @@ type Limits struct {
 	Backoff        time.Duration // replica.fetch.backoff.ms: the maximum backoff after an error
 	PartitionBytes int32         // replica.fetch.max.bytes
 	Bytes          int32         // replica.fetch.response.max.bytes
+	// BytesPerLeader bounds the responses to all fetchers of one leader together, so that more fetchers do not exhaust
+	// the memory of a small broker. 0 means that only Bytes applies.
+	BytesPerLeader int64
+	// CPUs is the number of CPUs that the process may use. The default of num.replica.fetchers follows it.
+	CPUs int
 	// FollowerReads reports that consumers are directed to followers (replica.selector.class), which then need the
 	// high watermark promptly.
 	FollowerReads bool
 }
 
+// responseBytes returns the MaxBytes of a fetch while that many fetchers share a leader.
+func (l *Limits) responseBytes(fetcherCount int) int32 {
+	bytes := int64(l.Bytes)
+	if l.BytesPerLeader > 0 {
+		bytes = min(bytes, l.BytesPerLeader/int64(fetcherCount))
+	}
+	return clampResponseBytes(int32(bytes))
+}
+
 // Replication moves records between brokers.
 type Replication struct {
 	Options
+
+	configuredFetchers atomic.Int64 // see SetFetcherCount
 
 	roleChanges roleChanges
 	sessions    sessions
@@ -134,7 +153,7 @@ func (r *Replication) probe(ctx context.Context, replicas *replica.Replicas) {
 
 // roleChanges queues the partitions whose role or epoch has changed.
 type roleChanges struct {
-	wake chan struct{} // signaled when partitions is not empty
+	wake chan struct{} // signaled when partitions is not empty, or the number of fetchers may have to change
 
 	mu         sync.Mutex
 	partitions []*replica.Partition
@@ -162,37 +181,5 @@ func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
-	}
-}
-
-// assignFetchers assigns each followed partition to its leader's fetcher until ctx is done.
-func (r *Replication) assignFetchers(ctx context.Context, tasks *sync.WaitGroup) {
-	fetchers := make(map[metadata.BrokerID]*fetcher)
-	assigned := make(map[*replica.Partition]*fetcher)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-r.roleChanges.wake:
-		}
-		for _, p := range r.roleChanges.drain() {
-			leader, epoch := p.Leader()
-			var next *fetcher
-			if leader >= 0 && leader != r.Store.Self() && !p.Offline() && !p.Removed() {
-				if next = fetchers[leader]; next == nil {
-					next = newFetcher(r, leader, tasks)
-					fetchers[leader] = next
-					tasks.Go(func() { next.run(ctx) })
-				}
-			}
-			if old := assigned[p]; old != nil && old != next {
-				old.submit(assignment{partition: p, epoch: -1})
-				delete(assigned, p)
-			}
-			if next != nil {
-				assigned[p] = next
-				next.submit(assignment{partition: p, epoch: epoch})
-			}
-		}
 	}
 }

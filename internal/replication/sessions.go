@@ -35,11 +35,81 @@ const maxResponseBytes = 64 << 20
 // Leader and follower both apply it, so that neither depends on the other's limit.
 func clampResponseBytes(n int32) int32 { return min(max(n, 1), maxResponseBytes) }
 
-// sessions holds the fetch sessions of this broker's followers, one per follower.
+// sessions holds the fetch sessions of this broker's followers.
 type sessions struct {
 	mu         sync.Mutex
 	replicas   *replica.Replicas // nil while fetches are rejected
-	byFollower map[metadata.BrokerID]*session
+	byFollower map[metadata.BrokerID]*followerSessions
+}
+
+// followerSessions holds the sessions of one generation of a follower's fetchers; see fetcherGroup. The follower gives each
+// of these fetchers other partitions. Guarded by sessions.mu.
+type followerSessions struct {
+	generation fetcherGeneration
+	byFetcher  [maxFetchers]*session // nil for a fetcher without a session
+
+	// A fetcher's sessions share one semaphore, and all sessions of a follower share the isolators, also across
+	// generations. A call that an earlier session has left blocked therefore cannot overwrite a newer fetch position.
+	owners       [maxFetchers]chan struct{}
+	disks        *commitlog.Isolator
+	catchUpReads *commitlog.Isolator
+}
+
+// A fetcherGeneration identifies one division of a follower's partitions among its fetchers. The numbers start over when
+// the follower restarts, which raises its broker epoch.
+type fetcherGeneration struct {
+	brokerEpoch int64
+	number      int32
+}
+
+func (g fetcherGeneration) isBefore(other fetcherGeneration) bool {
+	return cmp.Or(cmp.Compare(g.brokerEpoch, other.brokerEpoch), cmp.Compare(g.number, other.number)) < 0
+}
+
+// beginGeneration ends the sessions of previous, which may be nil, and returns their successor. No new session is
+// processed until the previous ones have returned from their calls, because any of their partitions may now have another
+// fetcher.
+func beginGeneration(generation fetcherGeneration, previous *followerSessions) *followerSessions {
+	next := &followerSessions{generation: generation}
+	for i := range next.owners {
+		next.owners[i] = make(chan struct{}, 1)
+	}
+	if previous == nil {
+		next.disks = &commitlog.Isolator{Timeout: diskTimeout}
+		next.catchUpReads = &commitlog.Isolator{Timeout: catchUpReadTimeout, Always: true}
+		return next
+	}
+	next.disks = previous.disks
+	next.catchUpReads = previous.catchUpReads
+	previous.closeAll()
+	for _, owner := range next.owners {
+		owner <- struct{}{}
+	}
+	go func() {
+		previous.awaitIdle()
+		for _, owner := range next.owners {
+			<-owner
+		}
+	}()
+	return next
+}
+
+func (f *followerSessions) hasSession() bool { return f.byFetcher != [maxFetchers]*session{} }
+
+func (f *followerSessions) closeAll() {
+	for _, ss := range f.byFetcher {
+		if ss != nil {
+			ss.close()
+		}
+	}
+}
+
+// awaitIdle waits until no session that closeAll has closed still uses the replicas. It does not need sessions.mu.
+func (f *followerSessions) awaitIdle() {
+	for i := range f.owners {
+		f.owners[i] <- struct{}{}
+		<-f.owners[i]
+	}
 }
 
 // open starts accepting fetches.
@@ -47,7 +117,7 @@ func (s *sessions) open(replicas *replica.Replicas) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replicas = replicas
-	s.byFollower = make(map[metadata.BrokerID]*session)
+	s.byFollower = make(map[metadata.BrokerID]*followerSessions)
 }
 
 // close ends all sessions.
@@ -56,10 +126,9 @@ func (s *sessions) close() {
 	by := s.byFollower
 	s.replicas, s.byFollower = nil, nil
 	s.mu.Unlock()
-	for _, ss := range by {
-		ss.close()
-		ss.owner <- struct{}{} // wait until it no longer uses the replicas
-		<-ss.owner
+	for _, f := range by {
+		f.closeAll()
+		f.awaitIdle()
 	}
 }
 
@@ -68,57 +137,67 @@ func (s *sessions) remove(ss *session) {
 	ss.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byFollower[ss.follower] == ss {
-		delete(s.byFollower, ss.follower)
+	if f := s.byFollower[ss.follower]; f != nil && f.byFetcher[ss.fetcher.Index] == ss {
+		f.byFetcher[ss.fetcher.Index] = nil
 	}
 }
 
-// findSession returns a follower's session. A fetch with session epoch 0 creates a session and closes the previous
-// one, unless it is delayed or duplicated.
+// findSession returns the session of a follower's fetcher. A fetch with session epoch 0 creates a session, unless it is
+// delayed or duplicated. That closes the fetcher's previous session and, in a new generation, all the others too.
 func (r *Replication) findSession(from metadata.BrokerID, m *protocol.FetchRequest) (*session, error) {
 	s := &r.sessions
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.byFollower[from]
-	switch {
-	case s.replicas == nil:
+	if s.replicas == nil {
 		return nil, protocol.ErrNotLeaderOrFollower
-	case m.SessionEpoch != 0, old != nil && !old.startedBefore(m):
-		if old == nil || old.id != m.SessionId || old.brokerEpoch != m.ReplicaState.ReplicaEpoch {
+	}
+	isFirstFetch := m.SessionEpoch == 0
+	generation := fetcherGeneration{m.ReplicaState.ReplicaEpoch, m.FetcherGeneration}
+	f := s.byFollower[from]
+	if f == nil || f.generation != generation {
+		isOutdated := f != nil && generation.isBefore(f.generation) && f.hasSession()
+		if !isFirstFetch || isOutdated {
 			return nil, protocol.ErrFetchSessionIdNotFound
 		}
-		return old, nil
+		f = beginGeneration(generation, f)
+		s.byFollower[from] = f
+	}
+
+	current := f.byFetcher[m.FetcherIndex]
+	switch {
+	case current != nil && current.id == m.SessionId:
+		return current, nil
+	case !isFirstFetch, current != nil && current.id > m.SessionId:
+		return nil, protocol.ErrFetchSessionIdNotFound
+	case current != nil:
+		current.close()
 	}
 	next := &session{
-		Replication: r, follower: from, id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
+		Replication: r, follower: from, fetcher: fetcherOf(m), id: m.SessionId,
+		owner: f.owners[m.FetcherIndex], disks: f.disks, catchUpReads: f.catchUpReads,
 		replicas: s.replicas, watcher: replica.NewWatcher(), timer: time.NewTimer(sessionIdleTimeout),
 		closed: make(chan struct{}), lastResponse: time.Now(),
 		partitions: make(map[protocol.TopicIDPartition]*sessionPartition),
 	}
-	if old == nil {
-		next.owner = make(chan struct{}, 1)
-		next.disks = &commitlog.Isolator{Timeout: diskTimeout}
-		next.catchUpReads = &commitlog.Isolator{Timeout: catchUpReadTimeout, Always: true}
-	} else {
-		next.owner = old.owner
-		next.disks = old.disks
-		next.catchUpReads = old.catchUpReads
-		old.close()
-	}
-	s.byFollower[from] = next
+	f.byFetcher[m.FetcherIndex] = next
 	go next.run()
 	return next, nil
 }
 
+// fetcherOf returns the fetcher that has sent a request. A follower of version 1.0 has only the zero FetcherID.
+func fetcherOf(m *protocol.FetchRequest) isr.FetcherID {
+	return isr.FetcherID{Generation: m.FetcherGeneration, Index: m.FetcherIndex}
+}
+
 // handleFetch serves a follower's Fetch request. It implements rpc.FetchHandler.
 func (r *Replication) handleFetch(from metadata.BrokerID, m *protocol.FetchRequest, respond func(*protocol.FetchResponse)) {
-	if from < 0 || int32(from) != m.ReplicaState.ReplicaId {
+	if from < 0 || int32(from) != m.ReplicaState.ReplicaId || m.FetcherIndex < 0 || m.FetcherIndex >= maxFetchers {
 		respond(errorResponse(protocol.ErrInvalidRequest))
 		return
 	}
 	s, err := r.findSession(from, m)
 	if err == nil {
-		s.replicas.RecordFetch(from)
+		s.replicas.RecordFetch(from, m.ReplicaState.ReplicaEpoch, s.fetcher)
 		err = s.enqueueFetch(m, respond)
 	}
 	if err != nil {
@@ -126,7 +205,7 @@ func (r *Replication) handleFetch(from metadata.BrokerID, m *protocol.FetchReque
 		return
 	}
 	if m.MaxWaitMs == 0 {
-		respond(protocol.NewFetchResponse())
+		respond(newResponse())
 	}
 	select {
 	case s.owner <- struct{}{}:
@@ -149,23 +228,28 @@ func (s *session) hasLittleWork() bool {
 	return len(s.pending)+s.watcher.Marked()+s.queue.len() <= maxPartitions
 }
 
-func errorResponse(err error) *protocol.FetchResponse {
+// newResponse returns an empty response. A follower uses one fetcher after any response that lacks SupportsFetchers.
+func newResponse() *protocol.FetchResponse {
 	resp := protocol.NewFetchResponse()
+	resp.SupportsFetchers = true
+	return resp
+}
+
+func errorResponse(err error) *protocol.FetchResponse {
+	resp := newResponse()
 	resp.ErrorCode = protocol.CodeOf(err)
 	return resp
 }
 
-// session is the leader's state for one follower's fetches. It is processed by the goroutine that holds owner: the
+// session is the leader's state for the fetches of one fetcher. It is processed by the goroutine that holds owner: the
 // connection's reader when a fetch arrives, and the session's own goroutine when a partition changes or a delay ends.
 type session struct {
 	*Replication
 	follower metadata.BrokerID
+	fetcher  isr.FetcherID
 	id       int32
-	// brokerEpoch is the follower's broker epoch. Session IDs start over when it changes.
-	brokerEpoch int64
 
-	// owner and the isolators are passed on to the follower's next session, so that a blocked call cannot overwrite a
-	// newer fetch position.
+	// These three fields are shared with other sessions; see followerSessions.
 	owner        chan struct{} // semaphore held by the goroutine that processes the session
 	disks        *commitlog.Isolator
 	catchUpReads *commitlog.Isolator // replaces disks for committed records while there are producers
@@ -233,11 +317,6 @@ type sessionPartition struct {
 	lateUpdate *commitlog.LateCall[updateResult] // likewise for recording the fetch position
 }
 
-// startedBefore reports whether this session is older than the one that m belongs to.
-func (s *session) startedBefore(m *protocol.FetchRequest) bool {
-	return cmp.Or(cmp.Compare(s.brokerEpoch, m.ReplicaState.ReplicaEpoch), cmp.Compare(s.id, m.SessionId)) < 0
-}
-
 // enqueueFetch queues a fetch and its positions. It rejects a duplicate: the follower would ignore the response and
 // wait for those records forever.
 func (s *session) enqueueFetch(m *protocol.FetchRequest, respond func(*protocol.FetchResponse)) error {
@@ -275,6 +354,7 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 		FollowerFetch: isr.FollowerFetch{
 			Follower:    metadata.BrokerID(m.ReplicaState.ReplicaId),
 			BrokerEpoch: m.ReplicaState.ReplicaEpoch,
+			Fetcher:     fetcherOf(m),
 			Epoch:       record.LeaderEpoch(p.CurrentLeaderEpoch),
 			Paused:      p.PartitionMaxBytes == 0,
 			Rejected:    p.Rejected,
@@ -425,7 +505,7 @@ func (s *session) serveLocked(poll *longPoll, now time.Time) (resp *protocol.Fet
 		s.lastResponse = now
 		s.catchUp.recordResponse(now, poll.maxBytes-b.remainingBytes, b.uncommittedBytes)
 		s.scheduleWakeup(now, now.Add(sessionIdleTimeout))
-		resp = protocol.NewFetchResponse()
+		resp = newResponse()
 		resp.Responses = b.topics
 		return resp
 	}

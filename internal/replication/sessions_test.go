@@ -17,6 +17,7 @@ func fetch(topic metadata.TopicID, session, at int32, brokerEpoch int64, leaderE
 	m := protocol.NewFetchRequest()
 	m.SessionId, m.SessionEpoch, m.MaxWaitMs, m.MaxBytes = session, at, wait, 1<<20
 	m.ReplicaState = protocol.FetchRequestReplicaState{ReplicaId: 2, ReplicaEpoch: brokerEpoch}
+	m.FetcherGeneration = 1 // like that of the running broker
 	p := protocol.FetchRequestFetchPartition{}
 	p.Default()
 	p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.FetchOffset = leaderEpoch, 1<<20, 99

@@ -22,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -32,6 +33,8 @@ type testCluster struct {
 	active   *controller.Controller
 	store    *metadata.Store // the controller's
 	handlers map[protocol.Key]rpc.Handler
+
+	fetcherCount int // num.replica.fetchers of the brokers that start from now on; 0 results in one
 
 	mu            sync.Mutex
 	rnd           *rand.Rand
@@ -50,6 +53,8 @@ type testCluster struct {
 type broker struct {
 	*testCluster
 	readTime atomic.Int64 // of each file read, in nanoseconds
+	// lacksFetchers makes the broker ignore the fields of Fetch that version 1.0 does not know.
+	lacksFetchers atomic.Bool
 
 	id       metadata.BrokerID
 	fs       *vfs.Mem
@@ -72,6 +77,8 @@ type broker struct {
 	// guarded by testCluster.mu
 	dead   bool
 	healed chan struct{} // closed when the network partition heals; nil if reachable
+	// stalledUntil is, by fetcher index, until when the requests and responses of this broker's fetchers are held.
+	stalledUntil [maxFetchers]time.Time
 }
 
 const (
@@ -229,6 +236,7 @@ func (w *testCluster) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 			Wait: 500 * time.Millisecond, Backoff: time.Second, PartitionBytes: 1 << 20, Bytes: 10 << 20,
 		},
 	})
+	b.moves.SetFetcherCount(w.fetcherCount)
 	b.moves.Register(handlers(b.handlers))
 	b.replicas = replica.New(replica.Options{
 		Store: b.store, Dirs: b.dirs, Broker: brokerConfig, Logger: w.logger, TailRing: 1 << 16,
@@ -373,14 +381,46 @@ func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Mess
 
 // Fetch implements rpc.Fetcher.
 func (b *broker) Fetch(ctx context.Context, to metadata.BrokerID, m *protocol.FetchRequest, next rpc.NextFetch) error {
+	b.mu.Lock()
+	leader := b.brokers[to]
+	b.mu.Unlock()
 	for m != nil {
+		index := m.FetcherIndex
+		if b.awaitStallEnd(index) {
+			ctx = b.base // As on a real connection, the request arrives although the fetcher may have stopped waiting for it.
+		}
+		lacksFetchers := leader != nil && leader.lacksFetchers.Load()
+		if lacksFetchers {
+			m.FetcherIndex = 0 // The generation stays, so that the test need not restart the leader to upgrade it.
+		}
 		response, err := b.Call(ctx, to, m)
 		if err != nil {
 			return err
 		}
-		m = next(response.Message.(*protocol.FetchResponse), nil)
+		b.awaitStallEnd(index)
+		resp := response.Message.(*protocol.FetchResponse)
+		resp.SupportsFetchers = resp.SupportsFetchers && !lacksFetchers
+		m = next(resp, nil)
 	}
 	return nil
+}
+
+// stallFetcher holds the messages of the broker's fetchers with one index for a while.
+func (b *broker) stallFetcher(index int, d time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stalledUntil[index] = time.Now().Add(d)
+}
+
+// awaitStallEnd waits while a fetcher's connection is stalled, and reports whether it was.
+func (b *broker) awaitStallEnd(index int32) (wasStalled bool) {
+	b.mu.Lock()
+	d := time.Until(b.stalledUntil[index])
+	b.mu.Unlock()
+	if d > 0 {
+		timing.Sleep(b.base, d)
+	}
+	return d > 0
 }
 
 // roundTripEncoding encodes and decodes a response, as a connection would.

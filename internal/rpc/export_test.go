@@ -17,7 +17,7 @@ func (p *Transport) LimitVersion(key protocol.Key, maxVersion int16) {
 
 // CallOnFetchConnection is Call on the connection that Fetch uses.
 func (p *Transport) CallOnFetchConnection(ctx context.Context, to metadata.BrokerID, request protocol.Message) (Response, error) {
-	l, err := p.linkToNode(to, forFetches)
+	l, err := p.linkToNode(to, forFetches, 0)
 	if err != nil {
 		return Response{}, err
 	}

@@ -23,11 +23,11 @@ type Fetcher interface {
 	Fetch(ctx context.Context, to metadata.BrokerID, request *protocol.FetchRequest, next NextFetch) error
 }
 
-// NextFetch processes a response and returns the next request, or nil. response aliases frame, which may be nil and
-// is released afterwards. Other responses from the same leader wait until it returns.
+// NextFetch processes a response and returns the next request, or nil. response aliases frame, which may be nil. The
+// next response overwrites frame unless it is retained. Other responses to the same fetcher wait until it returns.
 type NextFetch func(response *protocol.FetchResponse, frame *protocol.Frame) *protocol.FetchRequest
 
-// A FetchHandler serves a follower's Fetch request. Further requests of that follower wait until it returns, so it
+// A FetchHandler serves a follower's Fetch request. Further requests of that fetcher wait until it returns, so it
 // must not wait for records. It calls respond exactly once, at any time and on any goroutine. respond unpins the
 // records, and blocks until the response is written or the connection has failed.
 type FetchHandler func(from metadata.BrokerID, request *protocol.FetchRequest, respond func(*protocol.FetchResponse))
@@ -40,10 +40,10 @@ func (p *Transport) HandleFetch(h FetchHandler) {
 	p.handleFetch = h
 }
 
-// Fetch implements Fetcher. It uses a separate connection to each node, so that large responses do not delay
-// heartbeats. It fails as described at Fetcher.Fetch.
+// Fetch implements Fetcher. Each FetcherIndex has its own connection to each node, so that large responses delay neither
+// heartbeats nor other fetchers. It fails as described at Fetcher.Fetch.
 func (p *Transport) Fetch(ctx context.Context, to metadata.BrokerID, request *protocol.FetchRequest, next NextFetch) error {
-	l, err := p.linkToNode(to, forFetches)
+	l, err := p.linkToNode(to, forFetches, request.FetcherIndex)
 	if err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ func (l *fetchLoop) remaining() time.Duration {
 	return time.Duration(max(l.sentAt.Load(), l.conn.lastTransfer.Load()) + l.timeout.Load() - l.conn.now())
 }
 
-// send sends a request without waiting for the response. A fetch takes no in-flight slot, because a follower has at
-// most two per leader.
+// send sends a request without waiting for the response. A fetch takes no in-flight slot, because a fetcher has at
+// most two.
 func (l *fetchLoop) send(request *protocol.FetchRequest) error {
 	l.timeout.Store(int64(time.Duration(request.MaxWaitMs)*time.Millisecond + stallTimeout))
 	l.sentAt.Store(l.conn.now())

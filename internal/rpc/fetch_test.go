@@ -249,3 +249,26 @@ func TestUnencryptedFetchIsAuthenticated(t *testing.T) {
 		}
 	})
 }
+
+// The leader's reader of the first fetcher's connection is blocked.
+func TestEachFetcherHasItsOwnConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
+		ps.fetch = func(from metadata.BrokerID, m *protocol.FetchRequest, respond func(*protocol.FetchResponse)) {
+			if m.FetcherIndex == 0 {
+				time.Sleep(3 * time.Second)
+			}
+			respondWith(nil)(from, m, respond)
+		}
+		one, _ := ps.start(1, "secret"), ps.start(2, "secret")
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() { _ = fetchOnce(t.Context(), one, 2) })
+		time.Sleep(time.Second)
+		began := time.Now()
+		err := one.Fetch(t.Context(), 2, &protocol.FetchRequest{FetcherIndex: 1},
+			func(*protocol.FetchResponse, *protocol.Frame) *protocol.FetchRequest { return nil })
+		if err != nil || time.Since(began) > time.Second {
+			t.Errorf("the second fetcher has waited for %v: %v", time.Since(began), err)
+		}
+	})
+}

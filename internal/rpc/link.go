@@ -28,6 +28,7 @@ const unknownPeerIdleIntervals = 60
 type route struct {
 	address string
 	kind    routeKind
+	fetcher int32 // the index of the fetcher that owns a connection of the kind forFetches; otherwise 0
 }
 
 // routeKind separates the responses that carry records, so that heartbeats do not wait behind them on a slow link.
@@ -69,8 +70,8 @@ func (p *Transport) linkTo(id metadata.BrokerID, w route) *link {
 	old := p.nodes[id]
 	p.nodes[id] = w.address
 	if old != w.address && !p.isKnownAddressLocked(old) {
-		for _, stale := range [...]route{{old, forCalls}, {old, forFetches}, {old, forExtents}} {
-			if l := p.links[stale]; l != nil {
+		for stale, l := range p.links {
+			if stale.address == old {
 				l.retired.Store(true)
 				delete(p.links, stale)
 			}
@@ -119,7 +120,7 @@ func (l *link) idle() bool {
 }
 
 // isUnneeded reports whether a connection that has been idle for the given number of intervals should be closed.
-// Connections to known nodes stay open, except those of a repair.
+// Connections to known nodes stay open, except those of a repair and of additional fetchers, whose number may have been lowered.
 func (l *link) isUnneeded(idle int) bool {
 	if l.retired.Load() {
 		return true
@@ -127,7 +128,7 @@ func (l *link) isUnneeded(idle int) bool {
 	if idle%unknownPeerIdleIntervals != 0 {
 		return false
 	}
-	if l.route.kind == forExtents {
+	if l.route.kind == forExtents || l.route.fetcher > 0 {
 		return true
 	}
 	l.transport.mu.Lock()

@@ -35,6 +35,8 @@ type outgoing struct {
 	link      *link
 	reads     atomic.Uint64 // number of reads that returned data
 
+	received receiveBuffer // used only for fetches
+
 	opened       time.Time
 	lastTransfer atomic.Int64 // when part of a large response last arrived or a Fetch response was delivered; see now
 	delivering   atomic.Bool  // the reader is processing a Fetch response, so keepalive timeouts are suspended
@@ -132,7 +134,7 @@ func (o *outgoing) read() error {
 		if err != nil {
 			return err
 		}
-		frame := protocol.GetFrame(n) // allocated in full, since this node requested it
+		frame := o.allocateFrame(n)
 		var body io.Reader = o
 		if n > maxRecord { // keepalive responses are not progress
 			body = transferReader{o}
@@ -153,6 +155,14 @@ func (o *outgoing) read() error {
 			c.response <- frame
 		}
 	}
+}
+
+// allocateFrame returns a frame for a response of n bytes. It allocates them all at once, since this node requested them.
+func (o *outgoing) allocateFrame(n int) *protocol.Frame {
+	if o.link.route.kind == forFetches {
+		return o.received.take(n)
+	}
+	return protocol.GetFrame(n)
 }
 
 // removePending removes and returns a pending call, or nil if there is none.
@@ -183,6 +193,7 @@ func (o *outgoing) send() error {
 			}
 		case <-tick.C:
 			tick.Reset(timing.UntilNextTick(keepaliveInterval))
+			o.received.releaseIfUnneeded()
 			if err := o.checkKeepalive(&w); err != nil {
 				return err
 			}

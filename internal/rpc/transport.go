@@ -22,7 +22,7 @@ import (
 
 // Transport connects this node to its peers over TLS on a single port.
 //
-// For each direction in use, a pair of nodes has one connection for calls and one for Fetch requests, in
+// For each direction in use, a pair of nodes has one connection for calls and one for each replica fetcher, in
 // addition to those that Raft and gossip open. Handshakes, memory and connections have their own limits, so neither clients
 // nor unauthenticated peers can starve inter-node traffic.
 type Transport struct {
@@ -194,7 +194,7 @@ func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 	if request.Key() == protocol.ReadExtents {
 		kind = forExtents
 	}
-	l, err := p.linkToNode(to, kind)
+	l, err := p.linkToNode(to, kind, 0)
 	if err != nil {
 		return Response{}, err
 	}
@@ -206,7 +206,7 @@ func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 }
 
 // linkToNode returns a link to a node, or an error wrapping ErrUnreachable if its address is unknown.
-func (p *Transport) linkToNode(to metadata.BrokerID, kind routeKind) (*link, error) {
+func (p *Transport) linkToNode(to metadata.BrokerID, kind routeKind, fetcher int32) (*link, error) {
 	if to < 0 {
 		return nil, fmt.Errorf("node %d: %w", to, ErrUnreachable)
 	}
@@ -214,7 +214,7 @@ func (p *Transport) linkToNode(to metadata.BrokerID, kind routeKind) (*link, err
 	if addr == "" {
 		return nil, fmt.Errorf("node %d has no known address: %w", to, ErrUnreachable)
 	}
-	return p.linkTo(to, route{addr, kind}), nil
+	return p.linkTo(to, route{addr, kind, fetcher}), nil
 }
 
 // CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known. It fails as

@@ -74,10 +74,18 @@ func (l *Leader) minJoiningEndOffset(s *State, log Log, leaderEnd record.Offset,
 	return low
 }
 
+// A FetcherID identifies one of the fetchers that a follower runs for a leader during one broker epoch. Each fetcher has
+// its own connection. The protocol of a partition does not depend on which fetcher carries it.
+type FetcherID struct {
+	Generation int32 // increases whenever the follower divides its partitions anew
+	Index      int32 // within the generation
+}
+
 // FollowerFetch is the state that a follower reports for one partition in a fetch request.
 type FollowerFetch struct {
 	Follower    metadata.BrokerID
-	BrokerEpoch int64              // the follower's broker epoch
+	BrokerEpoch int64 // the follower's broker epoch
+	Fetcher     FetcherID
 	Epoch       record.LeaderEpoch // the follower's current leader epoch
 	Position    FetchPosition
 	// Paused reports that the follower has no disk space for more records.
@@ -131,6 +139,7 @@ func (l *Leader) UpdateFollowerState(log Log, r FollowerFetch, now time.Time) (*
 	}
 	progress.LogStart = r.Position.LogStart
 	progress.LastFetch = now
+	progress.Fetcher = r.Fetcher
 	progress.Round = max(progress.Round, r.Round)
 	return progress, nil, nil
 }

@@ -24,6 +24,7 @@ type Progress struct {
 	// check that it has acknowledged.
 	LastFetch time.Time
 	Round     Round
+	Fetcher   FetcherID // that sent the last fetch
 	// sent is the leader's log end offset at the last response, and sentAt the time of that response. A follower
 	// that reaches sent was caught up at sentAt.
 	sent   record.Offset
