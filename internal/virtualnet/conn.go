@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -21,6 +22,7 @@ type conn struct {
 	in            *pipe // what the other end sends
 	out           *pipe
 	uplink        *uplink // nil unless this end is throttled
+	hasDialed     bool    // this end has opened the connection
 	closed        bool
 	read, write   deadline
 }
@@ -30,7 +32,7 @@ func (n *Network) pairLocked(from string, fromPort int, to string, toPort int) (
 	forward := &pipe{link: link{from, to}, changed: make(chan struct{})}
 	back := &pipe{link: link{to, from}, changed: make(chan struct{})}
 	client, server := tcpAddr(from, fromPort), tcpAddr(to, toPort)
-	a = &conn{net: n, host: from, local: client, remote: server, in: back, out: forward}
+	a = &conn{net: n, host: from, local: client, remote: server, in: back, out: forward, hasDialed: true}
 	b = &conn{net: n, host: to, local: server, remote: client, in: forward, out: back, uplink: n.uplinks[server.String()]}
 	n.conns[a], n.conns[b] = struct{}{}, struct{}{}
 	return a, b
@@ -43,6 +45,7 @@ type pipe struct {
 	size         int           // bytes in sent
 	end          error         // returned to the reader once sent is drained; nil while the writer is open
 	endAt        time.Time     // when that arrives
+	stalledUntil time.Time     // nothing arrives before then; see Network.StallConnection
 	readerClosed bool          // the reader has closed
 	changed      chan struct{} // closed and replaced at every change
 }
@@ -118,6 +121,9 @@ func (c *conn) tryRead(b []byte) (n int, wait time.Duration, changed chan struct
 		return 0, 0, p.changed, nil
 	}
 	now := time.Now()
+	if p.stalledUntil.After(now) {
+		return 0, p.stalledUntil.Sub(now), p.changed, nil
+	}
 	if p.end == syscall.ECONNRESET && !p.endAt.After(now) {
 		return 0, 0, nil, p.end // what wasn't read yet is lost
 	}
@@ -198,6 +204,40 @@ func Throttle(c net.Conn, bytesPerSecond int, delay time.Duration) {
 	n.set(func() {
 		n.uplinks[c.RemoteAddr().String()] = &uplink{perByte: time.Second / time.Duration(bytesPerSecond), delay: delay}
 	})
+}
+
+// CountConnections returns the number of connections that the listener that c has dialed has open, including c. c must
+// come from this package.
+func CountConnections(c net.Conn) (count int) {
+	n := c.(*conn).net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for other := range n.conns {
+		if other.local.String() == c.RemoteAddr().String() {
+			count++
+		}
+	}
+	return count
+}
+
+// StallConnection holds both directions of one connection that a host has dialed, for d. Its other connections continue.
+// pick selects among them, modulo their number. Nothing happens if the host has dialed none.
+func (n *Network) StallConnection(host string, pick int, d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var dialed []*conn
+	for c := range n.conns {
+		if c.host == host && c.hasDialed {
+			dialed = append(dialed, c)
+		}
+	}
+	if len(dialed) == 0 {
+		return
+	}
+	slices.SortFunc(dialed, func(a, b *conn) int { return strings.Compare(a.local.String(), b.local.String()) })
+	c := dialed[pick%len(dialed)]
+	c.in.stalledUntil = time.Now().Add(d)
+	c.out.stalledUntil = c.in.stalledUntil
 }
 
 func (c *conn) sendLocked(data []byte) {

@@ -46,6 +46,7 @@ func newCluster(t *testing.T, dir string, n int, configs config.Map) *Cluster {
 			"cluster.listener": ports.FreeAddr(t),
 			"serf.listener":    gossip[i], "cluster.join": strings.Join(gossip, ","),
 			"default.replication.factor": "1", // leadership never moves
+			"num.replica.fetchers":       "4",
 		}
 		maps.Copy(own, configs)
 		c.Dirs = append(c.Dirs, filepath.Join(dir, fmt.Sprint("broker-", i+1)))

@@ -2,9 +2,11 @@ package chaos
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -43,7 +45,7 @@ func (h *hosts) delay(oneWay func(from, to int) time.Duration) {
 		copying.Go(func() {
 			readPackets(device, func(to int, packet []byte) {
 				_, isCut := h.cut.Load([2]int{from, to})
-				if queues[to] != nil && !isCut {
+				if queues[to] != nil && !isCut && !h.stalled.Load().drops(from, to, packet) {
 					queues[to] <- delayedPacket{bytes.Clone(packet), time.Now().Add(oneWay(from, to))}
 				}
 			})
@@ -52,6 +54,38 @@ func (h *hosts) delay(oneWay func(from, to int) time.Duration) {
 			}
 		})
 	}
+}
+
+// A stalledConnection is one TCP connection between two distant hosts, on which the sender's packets no longer arrive.
+type stalledConnection struct {
+	from, to int
+	ports    atomic.Uint32 // the source and the destination port, or 0 until a connection is chosen
+}
+
+// stallConnection permanently stalls the next connection that carries records from one distant host to another. It returns
+// once there is one. Their other connections continue, as when a firewall or a route loses a single flow.
+func (h *hosts) stallConnection(from, to int) {
+	s := &stalledConnection{from: from, to: to}
+	h.stalled.Store(s)
+	for deadline := time.Now().Add(time.Minute); s.ports.Load() == 0; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			h.t.Fatalf("host %d sends no records to host %d", from, to)
+		}
+	}
+}
+
+// drops reports whether an IPv4 packet belongs to the connection. s may be nil.
+func (s *stalledConnection) drops(from, to int, packet []byte) bool {
+	const protocolByte, minRecordsPacket = 9, 2000
+	if s == nil || from != s.from || to != s.to || packet[protocolByte] != unix.IPPROTO_TCP {
+		return false
+	}
+	headerSize := 4 * int(packet[0]&0xf)
+	ports := binary.BigEndian.Uint32(packet[headerSize:])
+	if len(packet) >= minRecordsPacket {
+		s.ports.CompareAndSwap(0, ports)
+	}
+	return s.ports.Load() == ports
 }
 
 // addTUN gives a host a device whose packets the test reads and writes.

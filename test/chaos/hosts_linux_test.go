@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -74,6 +75,8 @@ type hosts struct {
 	t   *testing.T
 	n   int      // beside the test's own
 	cut sync.Map // has the pairs of hosts, as [2]int, whose traffic link drops
+
+	stalled atomic.Pointer[stalledConnection] // see stallConnection
 }
 
 // firstHostByte ends the address of host 0.
@@ -155,8 +158,8 @@ func (h *hosts) slow(host int, enabled bool) {
 	}
 }
 
-// cluster returns an unstarted cluster with the default config and one broker per host. Each broker has its own file
-// system of disk bytes.
+// cluster returns an unstarted cluster with four fetchers per leader and one broker per host. Each broker has its own
+// file system of disk bytes.
 func (h *hosts) cluster(dir string, disk int64, configs config.Map) *Cluster {
 	h.t.Helper()
 	c := &Cluster{t: h.t}
@@ -167,7 +170,7 @@ func (h *hosts) cluster(dir string, disk int64, configs config.Map) *Cluster {
 	for i := range h.n {
 		own := config.Map{
 			"node.id": fmt.Sprint(i + 1), "cluster.bootstrap.expect": fmt.Sprint(h.n),
-			"cluster.join": strings.Join(join, ","), "cluster.secret": "the secret of this test alone",
+			"cluster.join": strings.Join(join, ","), "cluster.secret": "the secret of this test alone", "num.replica.fetchers": "4",
 		}
 		for k, v := range configs {
 			own[k] = v

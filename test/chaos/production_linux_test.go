@@ -27,6 +27,7 @@ var year = []struct {
 	{"password", changePasswords},
 	{"revocation", revokeAccess},
 	{"config", changeConfigs},
+	{"fetchers", disturbFetchers},
 	{"crash", crashNodes},
 	{"replaced-disk", replaceDisks},
 	{"added-broker", addBroker},
@@ -157,6 +158,21 @@ func changeConfigs(d *deployment) {
 	d.fromNowOn(prints("config get topic payments retention.ms", "31536000000"))
 	d.fromNowOn(prints("quota list --json", "8000000"))
 	d.fromNowOn(prints("config get cluster max.connections.per.ip", "750"))
+}
+
+// See "Replication throughput" in docs/operations/sizing.md. The number of fetchers also changes during a stall.
+func disturbFetchers(d *deployment) {
+	s := d.primary
+	for _, change := range []string{"", "set cluster num.replica.fetchers=3", "unset cluster num.replica.fetchers"} {
+		note(d.t, "a connection from node 11 to node 13 stalls")
+		d.hosts.stallConnection(s.node(11).host, s.node(13).host)
+		if change != "" {
+			s.jocko("config %s", change)
+		}
+		time.Sleep(10 * time.Second) // until the follower has replaced the connection
+		d.traffic.awaitProgress()
+		s.jocko("cluster health --wait 30s")
+	}
 }
 
 func crashNodes(d *deployment) {

@@ -280,6 +280,7 @@ func (n *member) configure() config.Map {
 		configs["audit.log.file"] = filepath.Join(n.disk, "audit.log")
 		configs["apply.file"] = s.applyFile()
 		configs["schema.registry.listener"] = "8081"
+		configs["num.replica.fetchers"] = "4"
 	}
 	if n.roles != "" {
 		delete(configs, "cluster.join")

@@ -81,8 +81,25 @@ func (f *rpcFaults) inject(env *node.Env) {
 }
 
 type rpcFaults struct {
-	mu  sync.Mutex
-	rnd *rand.Rand
+	mu        sync.Mutex
+	rnd       *rand.Rand
+	nextStall time.Time // of a connection; zero before the first write
+}
+
+// drawStall returns how long the connection that is about to write stalls, which is usually 0. A node stalls one connection
+// every 20 seconds on average. Most writes are replica fetches, so the node's other fetchers usually continue meanwhile.
+func (f *rpcFaults) drawStall() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Now().Before(f.nextStall) {
+		return 0
+	}
+	isStarting := f.nextStall.IsZero()
+	f.nextStall = time.Now().Add(time.Duration(5+f.rnd.IntN(30)) * time.Second)
+	if isStarting {
+		return 0
+	}
+	return time.Duration(f.rnd.IntN(5000)) * time.Millisecond
 }
 
 // draw returns a random number in [0, n).
@@ -92,7 +109,7 @@ func (f *rpcFaults) draw(n int) int {
 	return f.rnd.IntN(n)
 }
 
-// faultyConn delays some writes and closes the connection after others, so that the peer may execute a request whose
+// faultyConn delays or stalls some writes and closes the connection after others, so that the peer may execute a request whose
 // response is lost and then receive a retry.
 type faultyConn struct {
 	net.Conn
@@ -100,6 +117,7 @@ type faultyConn struct {
 }
 
 func (c *faultyConn) Write(b []byte) (int, error) {
+	time.Sleep(c.faults.drawStall())
 	fault := c.faults.draw(10_000)
 	if fault < 100 {
 		time.Sleep(time.Duration(c.faults.draw(150)) * time.Millisecond)

@@ -229,6 +229,7 @@ func (h *replicated) injectReplicaFault() {
 	if m := h.lossyReplica; m != nil && m.Up() && closed(m.Ready()) && h.fullyReplicated() {
 		h.lossyReplica = nil
 	}
+	h.disturbFetchers()
 	m := h.Machines[h.r.IntN(len(h.Machines))]
 	// With min.insync.replicas=2, only one replica at a time may lose data.
 	mayLoseData := h.lossyReplica == nil || h.lossyReplica == m
@@ -262,6 +263,20 @@ func (h *replicated) injectReplicaFault() {
 		h.randomizeLatency()
 	default:
 		h.injectFault(h.r)
+	}
+}
+
+// disturbFetchers may stall one of a machine's connections, about half of which carry replica fetches, or change the number
+// of fetchers with which a machine starts next. That overlaps with the other faults.
+func (h *replicated) disturbFetchers() {
+	m := h.Machines[h.r.IntN(len(h.Machines))]
+	switch what := h.r.IntN(6); {
+	case what < 2:
+		d := upTo(h.r, 10*time.Second)
+		h.Note("one connection of machine %d stalls for %v", m.Number, d)
+		h.Net.StallConnection(m.IP, h.r.IntN(1000), d)
+	case what == 2:
+		m.Configs["num.replica.fetchers"] = fmt.Sprint(1 + h.r.IntN(4))
 	}
 }
 
