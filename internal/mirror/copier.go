@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,15 +35,18 @@ var retryPolicy = timing.Backoff{Min: 100 * time.Millisecond, Max: 3 * time.Seco
 // A copier assigns the mirrored partitions that this broker leads to fetchers.
 type copier struct {
 	*link
-	changed     timing.Signal
-	rate        throttle.Rate
-	fetchBytes  atomic.Int32
-	copiedBytes atomic.Int64
-	partitions  atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
-	lastSample  atomic.Pointer[sample]
+	changed timing.Signal
+	rate    throttle.Rate // of all fetchers together
+	// bytesPerRound is what the fetchers of one source broker may request at once under the rate limit.
+	bytesPerRound atomic.Int64
+	fetcherLimit  atomic.Int32 // for each source broker; see limitFetchers
+	copiedBytes   atomic.Int64
+	partitions    atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
+	lastSample    atomic.Pointer[sample]
 
-	fetchers map[route]*fetcher
-	wg       sync.WaitGroup
+	fetchers     map[route]*fetcher
+	parallelisms map[sourceBroker]*parallelism
+	wg           sync.WaitGroup
 }
 
 // A sample is a copier's progress at one time, and its rates since the previous one.
@@ -60,7 +64,9 @@ type sample struct {
 func (s *sample) timeWithoutGain() time.Duration { return s.at.Sub(s.gainedAt) }
 
 func newCopier(l *link) *copier {
-	c := &copier{link: l, changed: timing.NewSignal(), fetchers: make(map[route]*fetcher)}
+	c := &copier{
+		link: l, changed: timing.NewSignal(), fetchers: make(map[route]*fetcher), parallelisms: make(map[sourceBroker]*parallelism),
+	}
 	c.partitions.Store(new(map[*replica.Partition]*partition))
 	c.lastSample.Store(&sample{at: time.Now(), gainedAt: time.Now()})
 	return c
@@ -145,7 +151,7 @@ func (c *copier) setRateLimit(total int64, brokers int) {
 		limit = max(total/int64(brokers), 1)
 	}
 	c.rate.Set(limit)
-	c.fetchBytes.Store(int32(min(max(limit/4, minFetchBytes), maxFetchBytes)))
+	c.bytesPerRound.Store(limit / 4)
 }
 
 // newPartition returns nil if the replica does not lead in the epoch yet.
@@ -248,22 +254,28 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 		}
 		return
 	}
+	// Fetchers end by themselves with their client or their connection.
+	isGone := func(b sourceBroker) bool { return b.client != view.client || b.addr != view.findAddr(b.broker) }
+	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { return isGone(to.sourceBroker) })
+	maps.DeleteFunc(c.parallelisms, func(b sourceBroker, _ *parallelism) bool { return isGone(b) })
+
+	// The partitions of a topic usually have similar traffic. In this order, they go to different fetchers.
+	slices.SortFunc(due, func(a, b *partition) int { return strings.Compare(a.Topic, b.Topic) })
 	routed := make(map[route][]*partition)
 	for _, p := range due {
 		if _, isOver := errors.AsType[outageError](p.readProgress().problem.err); isOver {
 			p.setProblem(nil)
 		}
-		to, err := p.prepare(view, img.MirroredTopic(p.replica.TopicID))
+		leader, err := p.prepare(view, img.MirroredTopic(p.replica.TopicID))
 		if err != nil {
 			c.recordFailure(p, err)
 			continue
 		}
 		p.isAssigned.Store(true)
+		to := c.chooseRoute(leader)
 		routed[to] = append(routed[to], p)
 	}
-	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { // these end with their client or their connection
-		return to.client != view.client || to.addr != view.findAddr(to.broker)
-	})
+	c.fetcherLimit.Store(int32(limitFetchers(c.Memory, len(c.parallelisms))))
 	for to, partitions := range routed {
 		if f := c.fetchers[to]; f != nil && f.add(partitions) {
 			continue
@@ -274,18 +286,27 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 	}
 }
 
-// prepare resets the position for an assignment, and returns the route to the source's leader.
-func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRecord) (route, error) {
+// chooseRoute returns the route of the fetcher that gets the next partition of a source broker.
+func (c *copier) chooseRoute(leader sourceBroker) route {
+	if c.parallelisms[leader] == nil {
+		c.parallelisms[leader] = &parallelism{count: 1}
+	}
+	index, count := c.parallelisms[leader].takeTurn()
+	return route{leader, index, count}
+}
+
+// prepare resets the position for an assignment, and returns the partition's leader in the source.
+func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRecord) (sourceBroker, error) {
 	t, err := view.findTopic(p.Topic, mirrored.SourceTopicId)
 	if err != nil {
-		return route{}, err
+		return sourceBroker{}, err
 	}
 	if int(p.Partition) >= len(t.Partitions) || view.findAddr(t.Partitions[p.Partition].Leader) == "" {
-		return route{}, explainCode(kerr.LeaderNotAvailable.Code)
+		return sourceBroker{}, explainCode(kerr.LeaderNotAvailable.Code)
 	}
 	p.end = p.log.End()
 	if err := p.checkFetchable(); err != nil {
-		return route{}, err
+		return sourceBroker{}, err
 	}
 	leader := &t.Partitions[p.Partition]
 	p.sourceID = t.TopicID
@@ -296,7 +317,7 @@ func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRe
 	p.advancedAt = time.Now()
 	p.pending = replica.Appended{Committed: true}
 	byName := !view.fetchesByID || p.sourceID == protocol.UUID{}
-	return route{client: view.client, broker: leader.Leader, addr: view.findAddr(leader.Leader), byName: byName}, nil
+	return sourceBroker{client: view.client, broker: leader.Leader, addr: view.findAddr(leader.Leader), byName: byName}, nil
 }
 
 // measureIdle keeps the lag of paused and failed partitions current. It also notices the return of a source that no

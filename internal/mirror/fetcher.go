@@ -31,11 +31,12 @@ const (
 	stallTime = 2 * time.Second
 )
 
-// A fetcher copies the partitions that one broker of the source leads, in one fetch session (KIP-227). It returns a partition
-// to the copier after any error.
+// A fetcher copies partitions that one broker of the source leads, over one connection and in one fetch session (KIP-227). It
+// returns a partition to the copier after any error, and all of them when the number of fetchers for that broker changes.
 type fetcher struct {
 	*copier
 	route
+	parallelism *parallelism // shared with the other fetchers of the source broker
 
 	inboxMu  sync.Mutex
 	inbox    []*partition
@@ -50,8 +51,14 @@ type fetcher struct {
 	sessionEpoch int32
 }
 
-// A route identifies a fetcher.
+// A route identifies a fetcher, which is one of count for its source broker.
 type route struct {
+	sourceBroker
+	index, count int
+}
+
+// A sourceBroker is the way to reach a leader in the source.
+type sourceBroker struct {
 	client *kgo.Client
 	broker int32
 	addr   string
@@ -67,7 +74,7 @@ type fetchKey struct {
 
 func newFetcher(c *copier, to route, partitions []*partition) *fetcher {
 	return &fetcher{
-		copier: c, route: to, inbox: partitions,
+		copier: c, route: to, parallelism: c.parallelisms[to.sourceBroker], inbox: partitions,
 		conn: fetchConn{client: to.client, addr: to.addr}, assigned: make(map[fetchKey]*partition),
 	}
 }
@@ -97,8 +104,9 @@ func (f *fetcher) updateAssignment() bool {
 		f.assigned[f.keyOf(p)] = p
 	}
 	f.inbox = nil
+	isReplaced := f.parallelism.readCount() != f.count
 	for _, p := range f.assigned {
-		if !p.isWanted.Load() {
+		if isReplaced || !p.isWanted.Load() {
 			f.remove(p, nil)
 		}
 	}
@@ -122,6 +130,9 @@ func (f *fetcher) run(ctx context.Context) {
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
+			if !errors.Is(err, errStopped) {
+				f.parallelism.recordFailure()
+			}
 			for _, p := range f.assigned {
 				f.remove(p, fmt.Errorf("cannot fetch from broker %d of the source: %w", f.broker, redact.Error(err)))
 			}
@@ -185,7 +196,7 @@ func (f *fetcher) nextRequest() *kmsg.FetchRequest {
 	req.SessionEpoch = f.sessionEpoch
 	req.MaxWaitMillis = int32(maxFetchWait.Milliseconds())
 	req.MinBytes = 1
-	req.MaxBytes = f.fetchBytes.Load()
+	req.MaxBytes = int32(min(max(f.bytesPerRound.Load()/int64(f.count), minFetchBytes), maxFetchBytes))
 	for _, key := range f.forgotten {
 		if f.sessionEpoch > 0 && f.assigned[key] == nil {
 			req.ForgottenTopics = append(req.ForgottenTopics,
@@ -218,13 +229,24 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		return nil
 	}
 	received, pause := f.copyResponse(ctx, resp, sentAt)
-	f.rate.Record(received)
+	f.rate.Reserve(received, time.Since(sentAt)) // The time of the fetch counts, or a distant copy would stay far below its limit.
+	f.adjustParallelism(fetchLoad{
+		sentAt: sentAt, receivedBytes: received, maxBytes: int(req.MaxBytes),
+		isLimited: f.rate.Delay() > 0 || resp.ThrottleMillis > 0 || pause > 0,
+	})
 	if received < int(req.MaxBytes)/2 { // otherwise a partition may just be waiting for space in a response
 		f.examineStalled(ctx)
 		pause = max(pause, linger-time.Since(sentAt))
 	}
 	timing.Sleep(ctx, pause)
 	return nil
+}
+
+// adjustParallelism records the load of a fetch, which may change the number of fetchers for the source broker.
+func (f *fetcher) adjustParallelism(load fetchLoad) {
+	if f.parallelism.recordFetch(load, min(len(f.assigned), int(f.fetcherLimit.Load()))) {
+		f.logger.Info("number of connections to source broker changed", "source_broker", f.broker, "connections", f.parallelism.readCount())
+	}
 }
 
 var errStopped = errors.New("the mirror has been paused, promoted or deleted")

@@ -42,6 +42,8 @@ type Options struct {
 	Controller       *controller.Controller
 	ControllerClient *controller.Client
 	HasAuthorizer    bool
+	// Memory is what the process may use, in bytes, or 0 if that is unknown. It bounds the connections of a lagging copy.
+	Memory int64
 	// CreateOffsetsTopic creates __consumer_offsets and waits until it is in the local image.
 	CreateOffsetsTopic func(context.Context) error
 	// Dial opens a TCP connection to a source.

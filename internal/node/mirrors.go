@@ -11,7 +11,7 @@ import (
 func (n *Node) newMirrors() *mirror.Manager {
 	m := mirror.New(mirror.Options{
 		Store: n.store, Config: n.brokerConfig, Replicas: n.replicas, Groups: n.groups, Nodes: n.transport,
-		Controller: n.controller, ControllerClient: n.controllerClient, HasAuthorizer: n.authorizer != nil,
+		Controller: n.controller, ControllerClient: n.controllerClient, HasAuthorizer: n.authorizer != nil, Memory: n.env.Memory,
 		CreateOffsetsTopic: func(ctx context.Context) error { return n.broker.CreateOffsetsTopic(ctx) },
 		Dial:               n.env.DialSource, NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger, Changes: cmp.Or(n.audit.changes, n.env.Logger),
 	})
