@@ -37,6 +37,10 @@ const (
 	credentialAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or use an IAM role"
 )
 
+// MaxIdleConnections is the number of connections to a store that are kept for later requests. A caller that runs more
+// requests at once pays for a new connection with each of the others.
+const MaxIdleConnections = 512
+
 type s3Store struct {
 	client      *minio.Core
 	transport   *http.Transport
@@ -83,7 +87,8 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		return nil, err
 	}
 	s.transport.DialContext = o.Dial
-	s.transport.MaxIdleConnsPerHost = 128
+	s.transport.MaxIdleConns = MaxIdleConnections
+	s.transport.MaxIdleConnsPerHost = MaxIdleConnections
 	s.transport.ResponseHeaderTimeout = 0 // see watchdog
 	s.credentials = credentials.New(&credentialChain{
 		Chain: credentials.Chain{Providers: []credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)}},

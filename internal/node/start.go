@@ -172,7 +172,7 @@ func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 // build creates the components that follow the metadata. Replicas follow it only after registration.
 func (n *Node) build(comps *components) {
 	logger := n.env.Logger
-	remote := remotelog.New(func() (bucket.Store, error) { return n.archiver.OwnBucket() }, logger)
+	remote := remotelog.New(func() (bucket.Store, error) { return n.archiver.OwnBucket() }, n.env.Memory, logger)
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Remote: remote, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),

@@ -14,14 +14,17 @@ import (
 )
 
 const (
-	// blockBudget bounds the memory of the blocks, in bytes.
-	blockBudget = 64 << 20
+	// The block budget bounds the memory of the blocks. It is one blockBudgetDivisor-th of the broker's memory, within these bounds in
+	// bytes. Only unread blocks take more than minBlockBudget, so the cache grows only while many consumers are waiting for the bucket.
+	minBlockBudget, maxBlockBudget = 64 << 20, 1 << 30
+	blockBudgetDivisor             = 32
 	// metadataBudget bounds the memory of the outlines, pages and indexes that are not in use, in bytes. Their downloads never wait
 	// for it, because no block can be found without them.
 	metadataBudget = 32 << 20
-	// maxDownloads bounds the downloads that run at once. A consumer with small fetches requests a single block at a time, so it takes
-	// this many downloads to make use of blockBudget. Package bucket keeps as many idle connections.
-	maxDownloads = 128
+	// The downloads that run at once are bounded by one for every budgetPerDownload bytes of the block budget, because a consumer with
+	// small fetches requests only a block or two at a time. Each download needs a connection, so there are at most maxDownloads.
+	budgetPerDownload = 512 << 10
+	maxDownloads      = bucket.MaxIdleConnections
 
 	// protectedTime is how long no download may displace an unread block, after the block's arrival or its last use.
 	protectedTime = 2 * time.Second
@@ -36,7 +39,7 @@ const (
 	tidyPeriod = 500 * time.Millisecond
 )
 
-// A priority says how soon a consumer needs a download, and so how much of blockBudget the download may take. Slow consumers can request
+// A priority says how soon a consumer needs a download, and so how much of the block budget the download may take. Slow consumers can request
 // far more than the cache holds. Most of their downloads are therefore omitted while the cache is full of unread blocks, because
 // each would displace a block that has to be downloaded again.
 type priority int8
@@ -54,8 +57,10 @@ const (
 	urgent
 )
 
-// unreadLimits has for each priority the bytes of unread blocks up to which its downloads may start.
-var unreadLimits = [...]int64{ahead: blockBudget * 3 / 4, requested: blockBudget * 7 / 8, urgent: blockBudget}
+// unreadLimit returns the bytes of unread blocks up to which the downloads of a priority may start.
+func (r *Reader) unreadLimit(p priority) int64 {
+	return [...]int64{ahead: r.blockBudget * 3 / 4, requested: r.blockBudget * 7 / 8, urgent: r.blockBudget}[p]
+}
 
 // An entryState is a step in the life of an entry, which passes through the states in this order, and may skip some.
 type entryState int8
@@ -95,6 +100,7 @@ type entry struct {
 
 // A budget limits the memory of entries. All sizes are in bytes.
 type budget struct {
+	// limit is the memory above which the entries that are no longer needed are dropped.
 	limit, used int64
 	// spentBytes is the part of used that belongs to spent entries.
 	spentBytes int64
@@ -241,12 +247,12 @@ func loadMetadata[T any](a *attempt, key any, load func(context.Context, bucket.
 	return loadEntry(a, entry{key: key, budget: &a.reader.metadata}, load)
 }
 
-// startQueuedLocked resumes the prefetches that can get further, and starts as many downloads as maxDownloads and blockBudget allow.
+// startQueuedLocked resumes the prefetches that can get further, and starts as many downloads as the Reader's limits allow.
 // Each queue keeps its order, even if a later download would fit, so that no partition starves.
 func (r *Reader) startQueuedLocked() {
 	now := time.Now()
 	r.resumePrefetchesLocked(now)
-	for len(r.urgentQueue) > 0 && r.running < maxDownloads {
+	for len(r.urgentQueue) > 0 && r.running < r.downloadLimit {
 		d := r.urgentQueue[0]
 		if !r.reserveLocked(d.countBytes(), urgent, now) {
 			break
@@ -254,7 +260,7 @@ func (r *Reader) startQueuedLocked() {
 		r.urgentQueue = slices.Delete(r.urgentQueue, 0, 1)
 		r.startLocked(d, now)
 	}
-	for len(r.backgroundQueue) > 0 && r.running < maxDownloads { // These downloads have reserved their memory already.
+	for len(r.backgroundQueue) > 0 && r.running < r.downloadLimit { // These downloads have reserved their memory already.
 		d := r.backgroundQueue[0]
 		r.backgroundQueue = slices.Delete(r.backgroundQueue, 0, 1)
 		r.startLocked(d, now)
@@ -285,7 +291,7 @@ func (r *Reader) reserveLocked(bytes int64, p priority, now time.Time) bool {
 	if p == urgent {
 		wantedFor = protectedTime
 	}
-	for bytes > 0 && b.used > b.spentBytes && b.used-b.spentBytes+bytes > unreadLimits[p] {
+	for bytes > 0 && b.used > b.spentBytes && b.used-b.spentBytes+bytes > r.unreadLimit(p) {
 		e := cmp.Or(b.findOldest(entryAhead, protectedTime, now), b.findOldest(entryWanted, wantedFor, now))
 		if e == nil {
 			return false
@@ -331,6 +337,9 @@ func (r *Reader) run(d *download) {
 		err = d.fetch(r.ctx, store, func(value any, bytes int64) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
+			if isFirst := len(remaining) == len(d.entries); isFirst {
+				r.latency += (time.Since(d.advancedAt) - r.latency) / 8
+			}
 			remaining[0].finish(value, bytes, nil)
 			remaining = remaining[1:]
 			r.startQueuedLocked()
@@ -377,8 +386,8 @@ func (e *entry) wake() {
 	e.wakers = nil
 }
 
-// tidy runs periodically while the cache has entries. It drops idle entries and streams, and starts the downloads that were
-// waiting for the protectedTime of other blocks to pass.
+// tidy runs periodically while the cache has entries. It drops idle entries and streams and the spent blocks beyond
+// minBlockBudget, and starts the downloads that were waiting for the protectedTime of other blocks to pass.
 func (r *Reader) tidy() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -390,6 +399,7 @@ func (r *Reader) tidy() {
 			}
 		}
 	}
+	r.dropOldestLocked(&r.blocks, entrySpent, 0, now)
 	maps.DeleteFunc(r.streams, func(_ streamKey, s stream) bool { return now.Sub(s.readAt) > protectedTime })
 	r.startQueuedLocked()
 	if len(r.entries) == 0 || r.ctx.Err() != nil {

@@ -12,11 +12,14 @@ import (
 //
 //   - A prefetch downloads what the consumer's next response can hold. It serves a slow consumer, whose fetch does not wait for the
 //     bucket if another partition has records.
-//   - Reading ahead downloads what a fast consumer will read within about a second, so that it never waits for the bucket's latency.
+//   - Reading ahead downloads what a fast consumer will read within about a second, or more for a slow bucket, so that it never
+//     waits for the bucket's latency.
 
 const (
 	// maxFetchBytes bounds what one fetch has downloaded for all of its partitions, so that several consumers fit in the cache.
-	maxFetchBytes = blockBudget / 4
+	maxFetchBytes = minBlockBudget / 4
+	// maxAheadBytes bounds what is read ahead in one partition, so that a single consumer needs no more than the smallest cache.
+	maxAheadBytes = minBlockBudget * 3 / 4
 	// minPartitionBytes is the least that a partition takes from an Allowance. It is the usual size of a block.
 	minPartitionBytes = 256 << 10
 	// minObjectBytes is the least that an object counts for. A quiet partition has tiny objects, each of which costs a request.
@@ -117,16 +120,21 @@ func (r *Reader) resumePrefetchesLocked(now time.Time) {
 // A stream is a consumer that reads a partition in sequence. The Reader does not know who is calling, so it recognizes a stream by a
 // read that begins where an earlier read has ended.
 type stream struct {
-	// recentBytes is the sum of what the consumer has read, in which each read loses weight with the time constant streamMemory.
+	// recentBytes is the sum of what the consumer has read, in which each read loses weight with the time constant Reader.streamMemory.
 	recentBytes float64
 	readAt      time.Time
 }
 
-// A stream reads ahead aheadFactor times its recentBytes, which at a steady rate is what it reads in one second.
+// A stream reads ahead aheadFactor times its recentBytes. At a steady rate, that is what it reads in aheadFactor times
+// Reader.streamMemory, which is one second unless the bucket is slow.
 const (
-	streamMemory = 250 * time.Millisecond
-	aheadFactor  = 4
+	minStreamMemory, maxStreamMemory = 250 * time.Millisecond, time.Second
+	aheadFactor                      = 4
 )
+
+// streamMemory follows the bucket's latency. A stream that forgot its reads while it waited for a download would never read far
+// enough ahead to stop waiting.
+func (r *Reader) streamMemory() time.Duration { return min(max(r.latency, minStreamMemory), maxStreamMemory) }
 
 // A streamKey is a partition and the offset at which a consumer is expected to continue.
 type streamKey struct {
@@ -141,13 +149,13 @@ func (a *attempt) readOn(q Query, res *Result, blockCount int, allowance *Allowa
 	earlier := r.streams[key]
 	delete(r.streams, key)
 	delete(r.prefetches, key)
-	recentBytes := earlier.recentBytes * math.Exp(-float64(a.now.Sub(earlier.readAt))/float64(streamMemory))
+	recentBytes := earlier.recentBytes * math.Exp(-float64(a.now.Sub(earlier.readAt))/float64(r.streamMemory()))
 	readBytes := max(res.Bytes, int64(blockCount)*minObjectBytes)
 	r.streams[streamKey{a.partition.ID, res.Next}] = stream{recentBytes: recentBytes + float64(readBytes), readAt: a.now}
 
 	// Only the earlier reads count, because a single read does not show how fast the consumer is.
 	q.Offset = res.Next
-	aheadBytes := min(int64(aheadFactor*recentBytes), unreadLimits[ahead]/int64(len(r.streams)))
+	aheadBytes := min(int64(aheadFactor*recentBytes), maxAheadBytes, r.unreadLimit(ahead)/int64(len(r.streams)))
 	if aheadBytes >= minPartitionBytes {
 		readAhead := &attempt{reader: r, partition: a.partition, priority: ahead, now: a.now}
 		readAhead.requestRange(&q, aheadBytes)

@@ -19,7 +19,7 @@
 //   - Reader.Read never waits for the bucket. Downloads run in the background, and outlast the request that began them.
 //   - An offset is either served from a verified block, or fails. No offset is skipped because of an error.
 //   - A block that no consumer has read yet is dropped only for a consumer that is waiting, or after a long time; see priority.
-//   - The cached blocks take at most blockBudget bytes, however many consumers there are, unless a single batch is larger.
+//   - The cached blocks take at most Reader.blockBudget bytes, however many consumers there are, unless a single batch is larger.
 package remotelog
 
 import (
@@ -65,6 +65,9 @@ type Reader struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 
+	blockBudget   int64 // in bytes; see minBlockBudget
+	downloadLimit int   // see budgetPerDownload
+
 	// mu guards the following fields, and every entry and download. It is never held while waiting for the bucket.
 	mu sync.Mutex
 	// entries is the cache. Its keys have the types outlineKey, pageKey, indexKey, wholeKey and blockKey.
@@ -74,6 +77,8 @@ type Reader struct {
 	// The queues have the downloads that have not started, oldest first. running counts the downloads that have.
 	urgentQueue, backgroundQueue []*download
 	running                      int
+	// latency is the moving average of the time from the start of a download to its first result.
+	latency time.Duration
 	// prefetches has the prefetches that wait for a download, and resumable has those of them whose download has ended.
 	prefetches map[streamKey]*prefetch
 	resumable  []*prefetch
@@ -86,11 +91,13 @@ type Reader struct {
 	faults map[archive.ChainID]*Fault
 }
 
-// New returns a Reader, which calls getStore for each download. It uses no goroutine or timer while it is idle.
-func New(getStore func() (bucket.Store, error), logger *slog.Logger) *Reader {
+// New returns a Reader, which calls getStore for each download. memory is what the process may use, in bytes, or 0 if that is
+// unknown. The Reader uses no goroutine or timer while it is idle.
+func New(getStore func() (bucket.Store, error), memory int64, logger *slog.Logger) *Reader {
+	blockBudget := min(max(memory/blockBudgetDivisor, minBlockBudget), maxBlockBudget)
 	r := &Reader{
-		getStore: getStore, logger: logger,
-		entries: make(map[any]*entry), blocks: budget{limit: blockBudget}, metadata: budget{limit: metadataBudget},
+		getStore: getStore, logger: logger, blockBudget: blockBudget, downloadLimit: min(int(blockBudget/budgetPerDownload), maxDownloads),
+		entries: make(map[any]*entry), blocks: budget{limit: minBlockBudget}, metadata: budget{limit: metadataBudget},
 		streams: make(map[streamKey]stream), prefetches: make(map[streamKey]*prefetch), faults: make(map[archive.ChainID]*Fault),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())

@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // Package archiver tests what clients read. These tests cover the cache, with a store that has latency.
@@ -75,7 +76,7 @@ func withChain(t *testing.T, objects, blocks int, test func(*fixture)) {
 			f.upload(blocks)
 		}
 		f.store.latency.Store(int64(latency))
-		f.reader = New(func() (bucket.Store, error) { return f.store, nil }, slog.New(slog.DiscardHandler))
+		f.reader = New(func() (bucket.Store, error) { return f.store, nil }, 0, slog.New(slog.DiscardHandler))
 		defer f.reader.Close()
 		test(f)
 	})
@@ -112,7 +113,7 @@ func (f *fixture) consume(from, to int64) error {
 			return err
 		}
 		f.reader.mu.Lock()
-		if used := f.reader.blocks.used; used > blockBudget {
+		if used := f.reader.blocks.used; used > f.reader.blockBudget {
 			f.t.Errorf("the blocks take %d bytes", used)
 		}
 		f.reader.mu.Unlock()
@@ -291,6 +292,31 @@ func TestSmallObjectCostsOneRequest(t *testing.T) {
 	withChain(t, 100, 1, func(f *fixture) {
 		if err := f.consume(0, 100); err != nil || f.store.gets.Load() != 100 {
 			t.Errorf("got %d requests and the error %v", f.store.gets.Load(), err)
+		}
+	})
+}
+
+// Each consumer reads its own 50 MB from a store that takes a second for each request. With the smallest cache, that takes 23 seconds.
+func TestLargeBrokerReadsFurtherAhead(t *testing.T) {
+	tier.Integration(t) // The store takes 800 MB.
+	const consumers, length, blocksPerObject = 16, 200, 100
+	withChain(t, consumers*length/blocksPerObject, blocksPerObject, func(f *fixture) {
+		f.store.latency.Store(int64(time.Second))
+		f.reader = New(f.reader.getStore, 8<<30, f.reader.logger)
+		defer f.reader.Close()
+		f.expectWithin(14*time.Second, func() error {
+			var wg sync.WaitGroup
+			for i := range int64(consumers) {
+				wg.Go(func() { f.consumeAt([]archive.Range{{First: i * length, End: (i + 1) * length}}, 200_000_000) })
+				synctest.Wait() // see TestManyConsumersShareTheBudget
+			}
+			wg.Wait()
+			return nil
+		})
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if b := &f.reader.blocks; b.spentBytes > minBlockBudget {
+			t.Errorf("the cache keeps %d bytes that have been read", b.spentBytes)
 		}
 	})
 }
