@@ -20,18 +20,19 @@ import (
 // farAddress after half the round trip, with its two addresses swapped. Unlike a proxy, that leaves TCP's windows to
 // the brokers, and unlike netem it needs no optional kernel module. Clients stay on loopback.
 const (
-	brokerRoundTrip = 2 * time.Millisecond
-	nearAddress     = "198.18.0.1"
-	farAddress      = "198.18.0.2"
-	delayDevice     = "delay0"
+	zoneRoundTrip      = 2 * time.Millisecond
+	continentRoundTrip = 200 * time.Millisecond
+	nearAddress        = "198.18.0.1"
+	farAddress         = "198.18.0.2"
+	delayDevice        = "delay0"
 	// namespaceVariable is set for the process that runs the distant workloads in a network namespace of its own.
 	namespaceVariable = "BENCH_OWN_NETWORK"
 )
 
-// distant returns a workload like cluster's, with brokerRoundTrip between the brokers.
+// distant returns a workload like cluster's, with zoneRoundTrip between the brokers.
 func distant(name, title string, run func(context.Context, *env) (values, error), goals ...goal) *workload {
-	w := cluster(name, fmt.Sprintf("%s with %v between the brokers", title, brokerRoundTrip), nil, run, goals...)
-	w.distant = true
+	w := cluster(name, fmt.Sprintf("%s with %v between the brokers", title, zoneRoundTrip), nil, run, goals...)
+	w.roundTrip = zoneRoundTrip
 	return w
 }
 
@@ -83,7 +84,7 @@ func configureDistance(kind brokers.Kind, node int, o *brokers.Options) {
 }
 
 // startDelay sets up the namespace's network, and delays packets until the process exits.
-func startDelay() error {
+func startDelay(roundTrip time.Duration) error {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open /dev/net/tun: %w", err)
@@ -108,7 +109,7 @@ func startDelay() error {
 		}
 	}
 	queue := make(chan *packet, maxDelayedPackets)
-	go receivePackets(fd, queue)
+	go receivePackets(fd, queue, roundTrip)
 	go returnPackets(fd, queue)
 	return nil
 }
@@ -126,7 +127,7 @@ type packet struct {
 
 var packets = sync.Pool{New: func() any { return new(packet) }}
 
-func receivePackets(fd int, queue chan<- *packet) {
+func receivePackets(fd int, queue chan<- *packet, roundTrip time.Duration) {
 	for {
 		p := packets.Get().(*packet)
 		size, err := unix.Read(fd, p.buf[:])
@@ -140,7 +141,7 @@ func receivePackets(fd int, queue chan<- *packet) {
 		source, destination := (*[4]byte)(ip[12:]), (*[4]byte)(ip[16:])
 		*source, *destination = *destination, *source // checksums are sums, so they stay valid
 		p.size = size
-		p.due = time.Now().Add(brokerRoundTrip / 2)
+		p.due = time.Now().Add(roundTrip / 2)
 		queue <- p
 	}
 }

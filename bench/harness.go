@@ -37,7 +37,7 @@ func (j job) clusterKey() string {
 	if j.w.ownBrokers || j.w.smallHeap || j.w.configure != nil {
 		return j.w.name + " " + j.placement
 	}
-	return fmt.Sprint(j.placement, j.variants, j.w.brokers, j.w.tls, j.w.distant, j.w.config)
+	return fmt.Sprint(j.placement, j.variants, j.w.brokers, j.w.tls, j.w.roundTrip, j.w.config)
 }
 
 // groupJobs returns the sets of jobs that share their brokers.
@@ -318,7 +318,7 @@ func (r *runner) options(dir string) brokers.Options {
 	if r.placement == pinned {
 		opt.CPUs = "0"
 	}
-	if r.w.distant {
+	if r.w.roundTrip > 0 {
 		opt.PerNode = func(node int, o *brokers.Options) { configureDistance(r.kind, node, o) }
 	}
 	if r.w.configure != nil {

@@ -91,14 +91,14 @@ func run() error {
 	h := &harness{opt: opt, machine: describeMachine(ctx, opt.dir)}
 	hasOwnNetwork := os.Getenv(namespaceVariable) != ""
 	if hasOwnNetwork {
-		if err := startDelay(); err != nil {
+		if err := startDelay(jobs[0].w.roundTrip); err != nil {
 			return err
 		}
 	}
 	began := time.Now()
 	var errs []error
 	for _, group := range groupJobs(jobs) {
-		if group[0].w.distant && !hasOwnNetwork {
+		if group[0].w.roundTrip > 0 && !hasOwnNetwork {
 			errs = append(errs, runInNamespace(ctx, opt.dir, group))
 			continue
 		}

@@ -26,7 +26,7 @@ type workload struct {
 	brokers     int               // cluster size and replication factor; 0 means 1
 	config      map[string]string // broker configuration
 	tls         bool              // the measured requests use a TLS listener
-	distant     bool              // the brokers are brokerRoundTrip apart
+	roundTrip   time.Duration     // between the brokers, or 0 for loopback
 	long        bool              // skipped by -short unless selected explicitly
 	ownBrokers  bool              // run starts and stops its own brokers
 	run         func(ctx context.Context, e *env) (values, error)

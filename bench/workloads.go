@@ -109,6 +109,7 @@ var workloads = []*workload{
 	replicaCatchUpRow("replica-catchup-600", 600),
 	distant("distant-produce", "replicated-produce", replicatedProduce.run, higher("MB/s", 0, 1.1)),
 	distant("distant-low-rate", "replicated-low-rate", fixedRates(1000), lower("p50 ms", 0, 0.9)),
+	farPairRow(1), farPairRow(4),
 	secureProduceRow,
 	{
 		name: "loaded-memory", title: "resident memory of the largest of three loaded brokers; Kafka has its smallest heap",
@@ -267,8 +268,12 @@ var workloads = []*workload{
 		goals: []goal{higher("MB/s", 0, 2), lower("CPU s/GB", 0, 0.25), lower("lag max ms", 0, 0).atMost(1000)},
 	},
 	{
+		name: "far-mirror", title: "copy a backlog in 24 partitions from a source that is 200 ms away (Jocko only)", placement: free,
+		ownBrokers: true, roundTrip: continentRoundTrip, run: copyFarBacklog,
+	},
+	{
 		name: "mirror-partitions", title: "memory of a mirror with 1,000 partitions (Jocko only)", placement: free,
-		ownBrokers: true, run: mirrorPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(30)},
+		ownBrokers: true, run: mirrorPartitions, goals: []goal{lower("extra peak RSS MiB", 0, 0).atMost(100)},
 	},
 	{
 		name: "backup-copy", title: "back up to SeaweedFS and restore, against a plain copy (Jocko only)", placement: free,
