@@ -45,6 +45,7 @@ type fetcher struct {
 	busySince atomic.Pointer[time.Time] // the start of the fetch in progress, or nil
 
 	conn         fetchConn
+	hasResponse  bool // the source has responded to a fetch
 	assigned     map[fetchKey]*partition
 	forgotten    []fetchKey
 	sessionID    int32
@@ -130,8 +131,8 @@ func (f *fetcher) run(ctx context.Context) {
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
-			if !errors.Is(err, errStopped) {
-				f.parallelism.recordFailure()
+			if !f.hasResponse {
+				f.parallelism.recordRejection()
 			}
 			for _, p := range f.assigned {
 				f.remove(p, fmt.Errorf("cannot fetch from broker %d of the source: %w", f.broker, redact.Error(err)))
@@ -217,6 +218,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	f.hasResponse = true
 	if !f.isRunning(f.Store.Image()) {
 		return errStopped
 	}

@@ -15,9 +15,11 @@ const (
 
 	// widenAfter is how long a single fetcher must be saturated before its partitions are divided among several.
 	widenAfter = time.Second
-	// narrowAfter is how long several fetchers must have had no more traffic than one can carry before they are merged. It
-	// is also how long a single fetcher remains after a failure. Each change interrupts the copy for some round trips.
+	// narrowAfter is how long several fetchers must have had no more traffic than one can carry before they are merged.
+	// Each change interrupts the copy for some round trips.
 	narrowAfter = time.Minute
+	// rejectionBackoff is how long a single fetcher remains after the source has rejected one of several.
+	rejectionBackoff = 15 * time.Second
 	// slowFetchTime is the duration from which a fetch shows that the link lacks bandwidth. More connections would then
 	// only share that bandwidth, and delay the mirror's other requests.
 	slowFetchTime = 2 * time.Second
@@ -37,7 +39,7 @@ type parallelism struct {
 	saturatedSince time.Time
 	// neededAt is the last time at which several fetchers had more traffic than one can carry.
 	neededAt time.Time
-	failedAt time.Time
+	rejectedAt time.Time
 }
 
 // A fetchLoad describes a completed fetch.
@@ -78,7 +80,7 @@ func (p *parallelism) recordFetch(load fetchLoad, usefulCount int) (hasChanged b
 		p.neededAt = now
 	case p.count > 1 && now.Sub(p.neededAt) > narrowAfter:
 		p.count = 1
-	case p.count > 1, !isSaturated, now.Sub(p.failedAt) < narrowAfter:
+	case p.count > 1, !isSaturated, now.Sub(p.rejectedAt) < rejectionBackoff:
 		p.saturatedSince = time.Time{}
 	case p.saturatedSince.IsZero():
 		p.saturatedSince = now
@@ -90,14 +92,14 @@ func (p *parallelism) recordFetch(load fetchLoad, usefulCount int) (hasChanged b
 	return p.count != previous
 }
 
-// recordFailure returns to one fetcher after one of several has failed. The source may limit the connections of a
-// client (max.connections.per.ip), and the partitions of the rejected fetchers would otherwise never be copied.
-func (p *parallelism) recordFailure() {
+// recordRejection returns to one fetcher after one of several has failed at its first fetch. The source may limit the
+// connections of a client (max.connections.per.ip), and the partitions of the rejected fetchers would otherwise never be copied.
+func (p *parallelism) recordRejection() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.count > 1 {
 		p.count = 1
-		p.failedAt = time.Now()
+		p.rejectedAt = time.Now()
 	}
 }
 
