@@ -16,7 +16,7 @@ type FetchRequest struct {
 	Topics              []FetchRequestFetchTopic     // v0+
 	ForgottenTopicsData []FetchRequestForgottenTopic // v7+
 	RackId              string                       // v11+
-	// Between brokers: increases whenever the follower divides its partitions among its fetchers anew. The first request of a later generation ends all sessions of the earlier one.
+	// Between brokers: increases whenever the follower redistributes its partitions among its fetchers. The first request of a later generation ends all sessions of the earlier one.
 	FetcherGeneration int32 // v18+, tag 10000, Jocko extension
 	// Between brokers: the follower's fetcher, from 0 to 63. The leader keeps one fetch session for each.
 	FetcherIndex int32 // v18+, tag 10001, Jocko extension

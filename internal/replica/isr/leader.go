@@ -77,7 +77,7 @@ func (l *Leader) minJoiningEndOffset(s *State, log Log, leaderEnd record.Offset,
 // A FetcherID identifies one of the fetchers that a follower runs for a leader during one broker epoch. Each fetcher has
 // its own connection. The protocol of a partition does not depend on which fetcher carries it.
 type FetcherID struct {
-	Generation int32 // increases whenever the follower divides its partitions anew
+	Generation int32 // increases whenever the follower redistributes its partitions
 	Index      int32 // within the generation
 }
 

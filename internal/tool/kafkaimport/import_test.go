@@ -373,9 +373,9 @@ func TestSegmentOfAnotherUserIsCopied(t *testing.T) {
 
 func TestDynamicConfigWithoutEffectIsReported(t *testing.T) {
 	f := newFixture(t)
-	f.addMetadata(brokerConfig("", "num.replica.fetchers", "2"), brokerConfig("", "log.retention.ms", "1000"))
+	f.addMetadata(brokerConfig("", "log.remote.copy.lag.ms", "2"), brokerConfig("", "log.retention.ms", "1000"))
 	notes := strings.Join(f.plan(f.opt).Notes, "\n")
-	if !strings.Contains(notes, "num.replica.fetchers has no effect") || strings.Contains(notes, "log.retention.ms") {
+	if !strings.Contains(notes, "log.remote.copy.lag.ms has no effect") || strings.Contains(notes, "log.retention.ms") {
 		t.Errorf("got notes:\n%s", notes)
 	}
 }
