@@ -134,7 +134,9 @@ const (
 
 // streamMemory follows the bucket's latency. A stream that forgot its reads while it waited for a download would never read far
 // enough ahead to stop waiting.
-func (r *Reader) streamMemory() time.Duration { return min(max(r.latency, minStreamMemory), maxStreamMemory) }
+func (r *Reader) streamMemory() time.Duration {
+	return min(max(r.latency, minStreamMemory), maxStreamMemory)
+}
 
 // A streamKey is a partition and the offset at which a consumer is expected to continue.
 type streamKey struct {
