@@ -28,6 +28,8 @@ const (
 	sampleInterval = 3 * time.Second
 	// assignInterval is the shortest time between two requests for the source's leaders.
 	assignInterval = 50 * time.Millisecond
+	// maxTransferTime is how long a partition may be between two fetchers of one source broker, and still keep its position.
+	maxTransferTime = 2 * time.Second
 )
 
 var retryPolicy = timing.Backoff{Min: 100 * time.Millisecond, Max: 3 * time.Second}
@@ -35,14 +37,13 @@ var retryPolicy = timing.Backoff{Min: 100 * time.Millisecond, Max: 3 * time.Seco
 // A copier assigns the mirrored partitions that this broker leads to fetchers.
 type copier struct {
 	*link
-	changed timing.Signal
-	rate    throttle.Rate // of all fetchers together
-	// bytesPerRound is what the fetchers of one source broker may request at once under the rate limit.
-	bytesPerRound atomic.Int64
-	fetcherLimit  atomic.Int32 // for each source broker; see limitFetchers
-	copiedBytes   atomic.Int64
-	partitions    atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
-	lastSample    atomic.Pointer[sample]
+	changed      timing.Signal
+	rate         throttle.Rate // of all fetchers together
+	rateLimit    atomic.Int64  // the limit of rate, in bytes per second
+	fetcherLimit atomic.Int32  // for each source broker; see limitFetchers
+	copiedBytes  atomic.Int64
+	partitions   atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
+	lastSample   atomic.Pointer[sample]
 
 	fetchers     map[route]*fetcher
 	parallelisms map[sourceBroker]*parallelism
@@ -151,7 +152,7 @@ func (c *copier) setRateLimit(total int64, brokers int) {
 		limit = max(total/int64(brokers), 1)
 	}
 	c.rate.Set(limit)
-	c.bytesPerRound.Store(limit / 4)
+	c.rateLimit.Store(limit)
 }
 
 // newPartition returns nil if the replica does not lead in the epoch yet.
@@ -244,6 +245,7 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 	due := slices.DeleteFunc(idle, func(p *partition) bool {
 		return !p.isWanted.Load() || p.unreported != nil || time.Now().Before(p.retryAt)
 	})
+	due = c.continueTransferred(ctx, due)
 	if len(due) == 0 {
 		return
 	}
@@ -259,21 +261,47 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { return isGone(to.sourceBroker) })
 	maps.DeleteFunc(c.parallelisms, func(b sourceBroker, _ *parallelism) bool { return isGone(b) })
 
-	// The partitions of a topic usually have similar traffic. In this order, they go to different fetchers.
-	slices.SortFunc(due, func(a, b *partition) int { return strings.Compare(a.Topic, b.Topic) })
-	routed := make(map[route][]*partition)
+	var prepared []*partition
 	for _, p := range due {
 		if _, isOver := errors.AsType[outageError](p.readProgress().problem.err); isOver {
 			p.setProblem(nil)
 		}
-		leader, err := p.prepare(view, img.MirroredTopic(p.replica.TopicID))
-		if err != nil {
+		if err := p.prepare(view, img.MirroredTopic(p.replica.TopicID)); err != nil {
 			c.recordFailure(p, err)
 			continue
 		}
-		p.isAssigned.Store(true)
-		to := c.chooseRoute(leader)
+		prepared = append(prepared, p)
+	}
+	c.startFetching(ctx, prepared)
+}
+
+// continueTransferred assigns the partitions that have just left their fetcher because the number of fetchers has changed, and
+// returns the others. Those partitions keep their positions. A verification would download the last batch of each one again, and
+// their fetches still fail if the source has elected a leader meanwhile.
+func (c *copier) continueTransferred(ctx context.Context, due []*partition) (others []*partition) {
+	var transferred []*partition
+	for _, p := range due {
+		if time.Since(p.transferredAt) < maxTransferTime {
+			transferred = append(transferred, p)
+		} else {
+			others = append(others, p)
+		}
+		p.transferredAt = time.Time{}
+	}
+	c.startFetching(ctx, transferred)
+	return others
+}
+
+// startFetching gives partitions to the fetchers of their leaders in turn, and starts the fetchers that are missing.
+func (c *copier) startFetching(ctx context.Context, partitions []*partition) {
+	// The partitions of a topic usually have similar traffic. In this order, they go to different fetchers.
+	slices.SortFunc(partitions, func(a, b *partition) int { return strings.Compare(a.Topic, b.Topic) })
+	routed := make(map[route][]*partition)
+	for _, p := range partitions {
+		to := c.chooseRoute(p.leader)
 		routed[to] = append(routed[to], p)
+		p.sent = -1
+		p.isAssigned.Store(true)
 	}
 	c.fetcherLimit.Store(int32(limitFetchers(c.Memory, len(c.parallelisms))))
 	for to, partitions := range routed {
@@ -291,33 +319,33 @@ func (c *copier) chooseRoute(leader sourceBroker) route {
 	if c.parallelisms[leader] == nil {
 		c.parallelisms[leader] = &parallelism{count: 1}
 	}
-	index, count := c.parallelisms[leader].takeTurn()
+	index, count := c.parallelisms[leader].addPartition()
 	return route{leader, index, count}
 }
 
-// prepare resets the position for an assignment, and returns the partition's leader in the source.
-func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRecord) (sourceBroker, error) {
+// prepare resets the position for an assignment, and finds the partition's leader in the source.
+func (p *partition) prepare(view *sourceView, mirrored *protocol.MirroredTopicRecord) error {
 	t, err := view.findTopic(p.Topic, mirrored.SourceTopicId)
 	if err != nil {
-		return sourceBroker{}, err
+		return err
 	}
 	if int(p.Partition) >= len(t.Partitions) || view.findAddr(t.Partitions[p.Partition].Leader) == "" {
-		return sourceBroker{}, explainCode(kerr.LeaderNotAvailable.Code)
+		return explainCode(kerr.LeaderNotAvailable.Code)
 	}
 	p.end = p.log.End()
 	if err := p.checkFetchable(); err != nil {
-		return sourceBroker{}, err
+		return err
 	}
 	leader := &t.Partitions[p.Partition]
 	p.sourceID = t.TopicID
 	p.sourceEpoch = leader.LeaderEpoch
 	p.isVerified = p.end == 0 || p.skipTo > p.end
 	p.isStale = findIncident(mirrored, p.Partition, protocol.MirrorStale) >= 0
-	p.sent = -1
 	p.advancedAt = time.Now()
 	p.pending = replica.Appended{Committed: true}
 	byName := !view.fetchesByID || p.sourceID == protocol.UUID{}
-	return sourceBroker{client: view.client, broker: leader.Leader, addr: view.findAddr(leader.Leader), byName: byName}, nil
+	p.leader = sourceBroker{client: view.client, broker: leader.Leader, addr: view.findAddr(leader.Leader), byName: byName}
+	return nil
 }
 
 // measureIdle keeps the lag of paused and failed partitions current. It also notices the return of a source that no

@@ -45,7 +45,8 @@ type fetcher struct {
 	busySince atomic.Pointer[time.Time] // the start of the fetch in progress, or nil
 
 	conn         fetchConn
-	hasResponse  bool // the source has responded to a fetch
+	isConnected  bool // the last fetch has received a response
+	wasFull      bool // the last response had at least half of the requested bytes, and no limit delayed the next fetch
 	assigned     map[fetchKey]*partition
 	forgotten    []fetchKey
 	sessionID    int32
@@ -107,7 +108,11 @@ func (f *fetcher) updateAssignment() bool {
 	f.inbox = nil
 	isReplaced := f.parallelism.readCount() != f.count
 	for _, p := range f.assigned {
-		if isReplaced || !p.isWanted.Load() {
+		switch {
+		case !p.isWanted.Load():
+			f.remove(p, nil)
+		case isReplaced:
+			p.transferredAt = time.Now()
 			f.remove(p, nil)
 		}
 	}
@@ -119,21 +124,21 @@ func (f *fetcher) remove(p *partition, err error) {
 	delete(f.assigned, f.keyOf(p))
 	f.forgotten = append(f.forgotten, f.keyOf(p))
 	f.recordFailure(p, err)
+	f.parallelism.removePartition()
 	p.release()
 	f.changed.Notify()
 }
 
 func (f *fetcher) run(ctx context.Context) {
 	defer f.conn.close()
+	defer f.setConnected(false)
 	for ctx.Err() == nil && f.updateAssignment() {
 		if delay := f.rate.Delay(); delay > 0 {
 			timing.Sleep(ctx, delay)
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
-			if !f.hasResponse {
-				f.parallelism.recordRejection()
-			}
+			f.recordFetchError(err)
 			for _, p := range f.assigned {
 				f.remove(p, fmt.Errorf("cannot fetch from broker %d of the source: %w", f.broker, redact.Error(err)))
 			}
@@ -184,7 +189,7 @@ func newFetch(partitions []*partition) *kmsg.FetchRequest {
 
 // nextRequest returns the session's next request. If the source grants no session, the random order of the map keeps any
 // partition from starving.
-func (f *fetcher) nextRequest() *kmsg.FetchRequest {
+func (f *fetcher) nextRequest(rateLimit int64) *kmsg.FetchRequest {
 	var changed []*partition
 	for _, p := range f.assigned {
 		if f.sessionEpoch == 0 || p.sent != p.fetchOffset() {
@@ -197,7 +202,8 @@ func (f *fetcher) nextRequest() *kmsg.FetchRequest {
 	req.SessionEpoch = f.sessionEpoch
 	req.MaxWaitMillis = int32(maxFetchWait.Milliseconds())
 	req.MinBytes = 1
-	req.MaxBytes = int32(min(max(f.bytesPerRound.Load()/int64(f.count), minFetchBytes), maxFetchBytes))
+	bytesPerRound := rateLimit / 4 // for all fetchers of the source broker, so that they copy in small steps
+	req.MaxBytes = int32(min(max(bytesPerRound/int64(f.count), minFetchBytes), maxFetchBytes))
 	for _, key := range f.forgotten {
 		if f.sessionEpoch > 0 && f.assigned[key] == nil {
 			req.ForgottenTopics = append(req.ForgottenTopics,
@@ -210,7 +216,8 @@ func (f *fetcher) nextRequest() *kmsg.FetchRequest {
 
 // fetch sends one request and handles its response. An error ends the session.
 func (f *fetcher) fetch(ctx context.Context) error {
-	req := f.nextRequest()
+	rateLimit := f.rateLimit.Load()
+	req := f.nextRequest(rateLimit)
 	sentAt := time.Now()
 	f.busySince.Store(&sentAt)
 	defer f.busySince.Store(nil)
@@ -218,7 +225,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.hasResponse = true
+	f.setConnected(true)
 	if !f.isRunning(f.Store.Image()) {
 		return errStopped
 	}
@@ -231,12 +238,13 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		return nil
 	}
 	received, pause := f.copyResponse(ctx, resp, sentAt)
-	f.rate.Reserve(received, time.Since(sentAt)) // The time of the fetch counts, or a distant copy would stay far below its limit.
-	f.adjustParallelism(fetchLoad{
-		sentAt: sentAt, receivedBytes: received, maxBytes: int(req.MaxBytes),
-		isLimited: f.rate.Delay() > 0 || resp.ThrottleMillis > 0 || pause > 0,
-	})
-	if received < int(req.MaxBytes)/2 { // otherwise a partition may just be waiting for space in a response
+	if f.rateLimit.Load() == rateLimit { // Otherwise the large responses in flight would stop the copy for long after a lowered limit.
+		f.rate.Reserve(received, time.Since(sentAt)) // The time of the fetch counts, or a distant copy would stay far below its limit.
+	}
+	isFull := received >= int(req.MaxBytes)/2 // A source fills a response only up to the last batch that fits.
+	isLimited := f.rate.Delay() > 0 || resp.ThrottleMillis > 0 || pause > 0
+	f.adjustParallelism(received, sentAt, isFull && !isLimited)
+	if !isFull { // otherwise a partition may just be waiting for space in a response
 		f.examineStalled(ctx)
 		pause = max(pause, linger-time.Since(sentAt))
 	}
@@ -244,11 +252,37 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	return nil
 }
 
-// adjustParallelism records the load of a fetch, which may change the number of fetchers for the source broker.
-func (f *fetcher) adjustParallelism(load fetchLoad) {
-	if f.parallelism.recordFetch(load, min(len(f.assigned), int(f.fetcherLimit.Load()))) {
-		f.logger.Info("number of connections to source broker changed", "source_broker", f.broker, "connections", f.parallelism.readCount())
+// adjustParallelism records a fetch, which may change the number of fetchers for the source broker. isFull is the new value of wasFull.
+func (f *fetcher) adjustParallelism(received int, sentAt time.Time, isFull bool) {
+	reason := f.parallelism.recordFetch(fetchLoad{
+		fetcherCount: f.count, bytes: received, duration: time.Since(sentAt), isLagging: isFull && f.wasFull,
+		fetcherLimit: int(f.fetcherLimit.Load()), rateLimit: f.rateLimit.Load(),
+	})
+	f.wasFull = isFull
+	if reason != "" {
+		f.logger.Info("number of connections to source broker changed",
+			"source_broker", f.broker, "connections", f.parallelism.readCount(), "reason", reason)
 	}
+}
+
+// recordFetchError lowers the number of fetchers if the source seems to have rejected this one's connection.
+func (f *fetcher) recordFetchError(err error) {
+	if !f.isConnected && f.parallelism.recordRejection(f.count) {
+		f.logger.Warn("source broker rejected an additional connection; copying with fewer",
+			"source_broker", f.broker, "connections", f.parallelism.readCount(), "error", redact.Error(err))
+	}
+	f.setConnected(false)
+	f.wasFull = false
+}
+
+func (f *fetcher) setConnected(isConnected bool) {
+	switch {
+	case isConnected && !f.isConnected:
+		f.parallelism.addConnected(1)
+	case !isConnected && f.isConnected:
+		f.parallelism.addConnected(-1)
+	}
+	f.isConnected = isConnected
 }
 
 var errStopped = errors.New("the mirror has been paused, promoted or deleted")

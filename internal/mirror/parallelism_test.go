@@ -16,22 +16,27 @@ import (
 
 const (
 	backlogRecords, backlogRecordBytes = 960, 100_000
+	maxConnections                     = 8
 	// oneConnectionRate is a window of the in-memory network in each delay of side.throttle, in bytes per second.
 	oneConnectionRate = 256 << 10 * 1000 / 80
 )
 
 // fillDistantBacklog writes 96 MB to 24 partitions, behind a link on which only the round trip limits a connection.
 func (s *side) fillDistantBacklog() {
-	s.CreateTopic("t", 24)
+	s.fillBacklog("t", 24)
+	s.throttle(1_000_000_000)
+}
+
+func (s *side) fillBacklog(topic string, partitions int) {
+	s.CreateTopic(topic, partitions)
 	var records []*kgo.Record
 	value := make([]byte, backlogRecordBytes)
 	for i := range backlogRecords {
-		records = append(records, &kgo.Record{Topic: "t", Partition: int32(i % 24), Value: value})
+		records = append(records, &kgo.Record{Topic: topic, Partition: int32(i % partitions), Value: value})
 	}
 	cl := s.newClient(kgo.ProducerBatchMaxBytes(backlogRecordBytes + 16<<10))
 	s.must(cl.ProduceSync(s.t.Context(), records...).FirstErr())
 	cl.Close()
-	s.throttle(1_000_000_000)
 }
 
 // copyBacklog creates the mirror, and returns the rate of its copy in bytes per second.
@@ -53,14 +58,10 @@ func (s *side) countConnections() int {
 func TestLaggingCopyUsesSeveralConnections(t *testing.T) {
 	withPair(t, func(t *testing.T, source, local *side) {
 		source.fillDistantBacklog()
-		if rate := local.copyBacklog(source); rate < 3*oneConnectionRate {
+		if rate := local.copyBacklog(source); rate < 5*oneConnectionRate/2 { // It begins with one connection.
 			t.Errorf("copied %.0f bytes per second, and one connection carries %d", rate, oneConnectionRate)
 		}
-		whileLagging := source.countConnections()
-		time.Sleep(70 * time.Second)
-		if after := source.countConnections(); after > whileLagging-7 {
-			t.Errorf("the source had %d connections while the copy lagged, and has %d a minute later", whileLagging, after)
-		}
+		source.expectAllConnections()
 
 		source.produce("t", "a")
 		settle()
@@ -93,5 +94,61 @@ func TestSourceRejectsFurtherConnections(t *testing.T) {
 		source.mustDo(source.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{limit}))
 		local.do(protocol.MirrorAlter, func(r *request) { r.RateLimit = 0 })
 		local.awaitHealthy(time.Minute, func() bool { return local.countRecords("t") == backlogRecords })
+	})
+}
+
+// expectAllConnections checks that the mirror uses as many connections as it may, and closes them once it has caught up. The
+// source also has a few connections that do not fetch.
+func (s *side) expectAllConnections() {
+	s.t.Helper()
+	whileLagging := s.countConnections()
+	time.Sleep(5 * time.Minute)
+	if after := s.countConnections(); whileLagging <= maxConnections || after > maxConnections/2 {
+		s.t.Errorf("the source had %d connections while the copy lagged, and has %d after it has caught up", whileLagging, after)
+	}
+}
+
+// The link carries 10 Mbit/s, and a small topic is written beside the backlog.
+func TestSlowLinkKeepsOtherTopicsRecent(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.fillBacklog("t", 24)
+		source.CreateTopic("live", 1)
+		producer := source.newClient()
+		source.must(source.send(producer, "live", "a")) // It connects before the link is throttled.
+		source.throttle(1_250_000)
+		local.mirror(source)
+		for count := int64(2); local.countRecords("t") < backlogRecords; count++ {
+			source.must(source.send(producer, "live", "a"))
+			local.awaitHealthy(8*time.Second, func() bool { return local.countRecords("live") == count })
+		}
+	})
+}
+
+func TestMorePartitionsGetMoreConnections(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.fillBacklog("narrow", 2)
+		source.fillDistantBacklog()
+		local.do(protocol.MirrorCreate, from(source), func(r *request) { r.IncludeTopics = []string{"narrow"} })
+		time.Sleep(5 * time.Second)
+		local.do(protocol.MirrorAlter, func(r *request) { r.IncludeTopics = []string{"narrow", "t"} })
+		settle()
+		source.expectAllConnections()
+	})
+}
+
+func TestLoweredRateLimitCopiesSteadily(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.fillDistantBacklog()
+		local.do(protocol.MirrorCreate, from(source))
+		time.Sleep(5 * time.Second)
+		local.do(protocol.MirrorAlter, func(r *request) { r.RateLimit = 200_000 })
+		time.Sleep(2 * time.Second)
+		for range 10 {
+			before := local.countRecords("t")
+			time.Sleep(2 * time.Second)
+			if copied := local.countRecords("t") - before; copied < 2 || copied > 6 {
+				t.Fatalf("copied %d records in two seconds, want about 4", copied)
+			}
+		}
 	})
 }

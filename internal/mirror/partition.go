@@ -39,6 +39,10 @@ type partition struct {
 
 // position is what a partition's owner needs to continue the copy.
 type position struct {
+	leader sourceBroker
+	// transferredAt is when a fetcher has released the partition only because the number of fetchers has changed, or zero.
+	transferredAt time.Time
+
 	sourceID    protocol.UUID
 	sourceEpoch int32
 	end         record.Offset // of the local log
