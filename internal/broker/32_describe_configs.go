@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"strconv"
 
@@ -114,7 +115,9 @@ func (b *Broker) configEntries(rq *Request,
 		if err := b.checkSelf(r.ResourceName); err != nil {
 			return nil, err
 		}
-		return config.DescribeBroker(b.config(rq)), nil
+		entries := config.DescribeBroker(b.config(rq))
+		config.ReplaceDefault(entries, config.NumReplicaFetchers, config.DefaultReplicaFetchers(runtime.GOMAXPROCS(0), rq.Image.DataBrokerCount()))
+		return entries, nil
 	case metadata.BrokerLoggerResource:
 		if err := b.checkSelf(r.ResourceName); err != nil {
 			return nil, err

@@ -27,7 +27,7 @@ var (
 		Name: "num.replica.fetchers", Type: TypeInt, Default: "1", Rule: atLeast(1), Importance: High, Mode: ClusterWide,
 		DefaultNote: "if not set, one for every four CPUs, from 1 to 8, and fewer in a cluster of more than five brokers; Kafka's default is 1.",
 		Doc: "Number of fetchers with which a broker replicates from each leader, each on its own connection. " +
-			"A broker uses at most 64 for each leader, and 512 for all leaders together. If not set, the number follows the broker's CPUs.",
+			"At most 64 are used, and at most 512 divided by the number of other brokers. If not set, the number follows the broker's CPUs.",
 	})}
 	ReplicaFetchWaitMaxMs = Millis{declare(Brokers, Key{
 		Name: "replica.fetch.wait.max.ms", Type: TypeInt, Default: "500", Importance: High,

@@ -57,13 +57,18 @@ type Value struct {
 // on the number of replicas.
 func DescribeTopic(overrides map[string]string, b *Broker, replicas int) []Entry {
 	entries := describeInherited(Topics, SourceTopic, overrides, b)
+	ReplaceDefault(entries, MinInsyncReplicas, MinISR(0, replicas))
+	return entries
+}
+
+// ReplaceDefault makes the entry of a key that is not set show the default that is in effect, instead of Kafka's.
+func ReplaceDefault(entries []Entry, k Int, effective int) {
 	for i := range entries {
-		if e := &entries[i]; e.Name == MinInsyncReplicas.Name && e.Source == SourceDefault {
-			e.Value = new(strconv.Itoa(MinISR(0, replicas)))
+		if e := &entries[i]; e.Name == k.Name && e.Source == SourceDefault {
+			e.Value = new(strconv.Itoa(effective))
 			e.Synonyms = []Value{{Name: e.Name, Value: e.Value, Source: SourceDefault}}
 		}
 	}
-	return entries
 }
 
 // DescribeGroup returns all configs of a group with the given overrides.

@@ -44,6 +44,20 @@ func ConfiguredReplicaFetchers(l Lookup) int {
 	return NumReplicaFetchers.In(l)
 }
 
+// DefaultReplicaFetchers returns the effective num.replica.fetchers, if that is not set, of a broker with that many CPUs in a
+// cluster of that many brokers.
+//
+// A fetcher can keep one CPU busy. The broker needs the other CPUs for fetching from other leaders, and for its producers and
+// consumers. In a large cluster it already fetches from many leaders in parallel, and more fetchers than CPUs would only make
+// the responses smaller.
+func DefaultReplicaFetchers(cpus, brokers int) int {
+	const cpusPerFetcher, maxFetchers = 4, 8
+	if brokers < 2 {
+		return 1
+	}
+	return min(max(cpus/max(cpusPerFetcher, brokers-1), 1), maxFetchers)
+}
+
 // ShareInitializeRetryInterval returns the effective group.share.initialize.retry.interval.ms. An attempt gets at least
 // as long as one write of the coordinator, or it might never complete.
 func ShareInitializeRetryInterval(l Lookup) time.Duration {

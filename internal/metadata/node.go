@@ -48,6 +48,14 @@ func (i *Image) DataBrokers() iter.Seq[*Broker] {
 	}
 }
 
+// DataBrokerCount returns the number of brokers that DataBrokers yields.
+func (i *Image) DataBrokerCount() (n int) {
+	for range i.DataBrokers() {
+		n++
+	}
+	return n
+}
+
 // Node returns the member with the given ID, or nil. A node that has always been standalone is not a member.
 func (i *Image) Node(id BrokerID) *Node {
 	n, _ := i.nodes.Get(int32(id))

@@ -130,6 +130,7 @@ func (c LeadershipCheck) Await(ctx context.Context) error {
 // It must be called several times per broker session timeout, and never blocks on disk I/O.
 func (r *Replicas) ProbeFollowers() {
 	if r.lease == nil || r.lease() > r.session/2 {
+		r.lastFetch.Clear() // Its keys would otherwise accumulate with every restart of a follower.
 		return
 	}
 	r.All(func(p *Partition) bool {

@@ -1,11 +1,13 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -19,24 +21,13 @@ const (
 	// maxFetchConnections bounds the connections that all followers together open to one leader. A node accepts 1,000
 	// connections from other nodes (rpc.Limits), and heartbeats, Raft and gossip must always find space among them.
 	maxFetchConnections = 512
-
-	// By default, a follower runs one fetcher per leader for every cpusPerFetcher CPUs, up to maxDefaultFetchers. A
-	// fetcher can keep one CPU busy, and the broker needs the others for its second leader, its producers and its consumers.
-	cpusPerFetcher     = 4
-	maxDefaultFetchers = 8
 )
 
 // chooseFetcherCount returns how many fetchers a follower runs for each leader in a cluster of that many brokers.
 // configured is num.replica.fetchers, or 0 if it is not set. The result is less than configured if a limit applies.
 func chooseFetcherCount(configured, cpus, brokers int) int {
-	otherBrokers := max(brokers-1, 1)
-	count := configured
-	if configured == 0 {
-		// A follower in a large cluster already fetches from many leaders in parallel. More fetchers than CPUs would
-		// only make the responses smaller.
-		count = min(cpus/max(cpusPerFetcher, otherBrokers), maxDefaultFetchers)
-	}
-	return max(min(count, maxFetchers, maxFetchConnections/otherBrokers), 1)
+	count := cmp.Or(configured, config.DefaultReplicaFetchers(cpus, brokers))
+	return max(min(count, maxFetchers, maxFetchConnections/max(brokers-1, 1)), 1)
 }
 
 // SetFetcherCount applies num.replica.fetchers, for which 0 selects the default. It does not block. Replication from
@@ -89,19 +80,16 @@ type fetcherSizer struct{ configured, count int }
 
 // update returns the number of fetchers for each leader under the current config and metadata.
 func (s *fetcherSizer) update(r *Replication) int {
-	brokers := 0
-	for range r.Store.Image().DataBrokers() {
-		brokers++
-	}
+	brokers := r.Store.Image().DataBrokerCount()
 	previous := *s
 	s.configured = int(r.configuredFetchers.Load())
 	s.count = chooseFetcherCount(s.configured, r.Limits.CPUs, brokers)
 	switch {
 	case *s == previous:
 	case s.count < s.configured:
-		r.Logger.Warn("num.replica.fetchers exceeds the limit for a cluster of this size; using fewer fetchers",
+		r.Logger.Warn("num.replica.fetchers exceeds the limit; using fewer fetchers",
 			"configured", s.configured, "fetchers", s.count, "brokers", brokers)
-	case s.count != previous.count:
+	case s.count != max(previous.count, 1): // The usual single fetcher of a small broker is not worth a line.
 		r.Logger.Info("number of replica fetchers for each leader chosen", "fetchers", s.count)
 	}
 	return s.count
@@ -184,7 +172,7 @@ func (g *fetcherGroup) resize(ctx context.Context, count int) {
 
 	stopped := g.fetchers
 	g.generation++
-	g.placement = placement{fetcherCount: count}
+	g.placement = placement{self: g.Store.Self(), fetcherCount: count}
 	g.fetchers = make([]*fetcher, count)
 	for i := range g.fetchers {
 		g.fetchers[i] = newFetcher(g, isr.FetcherID{Generation: g.generation, Index: int32(i)}, g.Limits.responseBytes(count))

@@ -18,7 +18,8 @@ import (
 func TestChooseFetcherCount(t *testing.T) {
 	for _, c := range []struct{ configured, cpus, brokers, want int }{
 		{cpus: 2, brokers: 3, want: 1},
-		{cpus: 16, brokers: 1, want: 4},
+		{cpus: 16, brokers: 1, want: 1},
+		{cpus: 16, brokers: 2, want: 4},
 		{cpus: 16, brokers: 5, want: 4},
 		{cpus: 16, brokers: 9, want: 2},
 		{cpus: 16, brokers: 100, want: 1},
@@ -54,7 +55,7 @@ func TestPlacementStaysEvenAfterFailover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pl := placement{fetcherCount: 4}
+	pl := placement{self: 3, fetcherCount: 4}
 	var chosen []int
 	ownPartitions := make([]int, 4)
 	for i := range int32(48) {
@@ -77,6 +78,32 @@ func TestPlacementStaysEvenAfterFailover(t *testing.T) {
 		if got := pl.place(img, protocol.TopicIDPartition{TopicID: id, Partition: int32(i)}); got != want {
 			t.Errorf("partition %d has moved from fetcher %d to %d", i, want, got)
 		}
+	}
+}
+
+// The partitions of four topics arrive in turn, as they may when the number of fetchers changes.
+func TestPlacementUsesAllFetchersForSmallTopics(t *testing.T) {
+	var records []metadata.Record
+	for topic := range byte(4) {
+		records = append(records, &protocol.TopicRecord{Name: fmt.Sprint("t", topic), TopicId: metadata.TopicID{1, topic}})
+		for i := range int32(2) {
+			replicas := []int32{1, 2}
+			records = append(records, &protocol.PartitionRecord{TopicId: metadata.TopicID{1, topic}, PartitionId: i, Replicas: replicas, Isr: replicas, Leader: 1})
+		}
+	}
+	img, _, err := metadata.Empty().Apply(records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pl := placement{self: 2, fetcherCount: 8}
+	used := make(map[int]bool)
+	for i := range int32(2) {
+		for topic := range byte(4) {
+			used[pl.place(img, protocol.TopicIDPartition{TopicID: metadata.TopicID{1, topic}, Partition: i})] = true
+		}
+	}
+	if len(used) != 8 {
+		t.Errorf("eight partitions use %d of eight fetchers", len(used))
 	}
 }
 

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -13,16 +14,19 @@ import (
 // The partitions of a topic usually have similar traffic, so they go to the fetchers in turn. A hash would not
 // need any state, but it gives the busiest of four fetchers about a third of 24 partitions instead of a quarter.
 type placement struct {
+	self         metadata.BrokerID
 	fetcherCount int
 	topics       map[metadata.TopicID]*topicPlacement
-	placedCount  int // partitions so far
-	pruneAt      int // the size of topics at which deleted topics are forgotten
+	// nextTurn is where the next set of partitions begins; see topicPlacement.turns. Each set begins where the previous one
+	// will end, so that topics with few partitions do not share fetchers while others are idle.
+	nextTurn int
+	pruneAt  int // the size of topics at which deleted topics are forgotten
 }
 
 type topicPlacement struct {
 	fetchers map[int32]int // by partition
-	// turns counts the placed partitions by their preferred leader. While another broker is down, the leader also has that
-	// broker's partitions. Its own partitions take their own turns, so that they are still spread evenly afterwards.
+	// turns has the next turn for each set of partitions with one preferred leader. While another broker is down, the leader also
+	// has that broker's partitions. Its own partitions take their own turns, so that they are still spread evenly afterwards.
 	turns map[metadata.BrokerID]int
 }
 
@@ -41,11 +45,11 @@ func (pl *placement) place(img *metadata.Image, key protocol.TopicIDPartition) i
 	preferred := findPreferredLeader(img, key)
 	turn, hasTurns := t.turns[preferred]
 	if !hasTurns {
-		turn = pl.placedCount // so that topics with few partitions do not all begin at the first fetcher
+		turn = pl.nextTurn
+		pl.nextTurn += pl.countFollowed(img, key.TopicID, preferred)
 	}
 	t.turns[preferred] = turn + 1
 	t.fetchers[key.Partition] = turn % pl.fetcherCount
-	pl.placedCount++
 	return turn % pl.fetcherCount
 }
 
@@ -61,6 +65,20 @@ func (pl *placement) addTopic(img *metadata.Image, id metadata.TopicID) *topicPl
 	t := &topicPlacement{fetchers: make(map[int32]int), turns: make(map[metadata.BrokerID]int)}
 	pl.topics[id] = t
 	return t
+}
+
+// countFollowed returns how many partitions of a topic have that preferred leader and a replica on this broker.
+func (pl *placement) countFollowed(img *metadata.Image, id metadata.TopicID, preferred metadata.BrokerID) (count int) {
+	t := img.TopicByID(id)
+	if t == nil {
+		return 0
+	}
+	for _, p := range t.Partitions {
+		if p.Replicas[0] == preferred && slices.Contains(p.Replicas, pl.self) {
+			count++
+		}
+	}
+	return count
 }
 
 // findPreferredLeader returns a partition's first replica, or metadata.NoLeader if the partition no longer exists.
