@@ -278,9 +278,9 @@ func (f *fetcher) recordFetchError(err error) {
 func (f *fetcher) setConnected(isConnected bool) {
 	switch {
 	case isConnected && !f.isConnected:
-		f.parallelism.addConnected(1)
+		f.parallelism.addConnected(f.count, 1)
 	case !isConnected && f.isConnected:
-		f.parallelism.addConnected(-1)
+		f.parallelism.addConnected(f.count, -1)
 	}
 	f.isConnected = isConnected
 }

@@ -44,7 +44,8 @@ type parallelism struct {
 	count      int // of fetchers; at least 1
 	turn       int // counts the assignments of partitions
 	partitions int // that are assigned
-	connected  int // fetchers that have received a response, and have not failed or ended since
+	// connected counts the fetchers that have received a response, and have not failed or ended since, by the count of their route.
+	connected [maxFetchersPerSource + 1]int
 
 	// lagging sums up the fetches of lagging fetchers since the last evaluation.
 	lagging fetchSum
@@ -96,11 +97,11 @@ func (p *parallelism) removePartition() {
 	p.partitions--
 }
 
-// addConnected adds 1 or -1 to the number of connected fetchers.
-func (p *parallelism) addConnected(delta int) {
+// addConnected adds 1 or -1 to the number of connected fetchers whose route has that count.
+func (p *parallelism) addConnected(fetcherCount, delta int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.connected += delta
+	p.connected[fetcherCount] += delta
 }
 
 // recordFetch may change the number of fetchers after a fetch. It returns the reason for a change, and otherwise "".
@@ -192,8 +193,13 @@ func (p *parallelism) measureLocked(load fetchLoad) (fetchTime time.Duration, is
 func (p *parallelism) recordRejection(fetcherCount int) (hasChanged bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if fetcherCount != p.count || p.count == 1 || p.connected == 0 {
+	if fetcherCount != p.count || p.count == 1 || p.connected[p.count] == 0 {
 		return false
+	}
+	for count, connected := range p.connected {
+		if count != p.count && connected > 0 { // Replaced fetchers still occupy connections, so a retry may succeed.
+			return false
+		}
 	}
 	p.retreatLocked(p.count / 2)
 	return true
