@@ -22,20 +22,7 @@ func BenchmarkReplicated(b *testing.B) {
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(b), 6, 3, nil, "t"); err != nil {
 		b.Fatal(err)
 	}
-	value := make([]byte, 1024)
-	b.SetBytes(1024)
-	b.ResetTimer()
-	for b.Loop() {
-		cl.Produce(b.Context(), &kgo.Record{Topic: "t", Value: value}, func(_ *kgo.Record, err error) {
-			if err != nil {
-				b.Error(err)
-			}
-		})
-	}
-	if err := cl.Flush(b.Context()); err != nil {
-		b.Fatal(err)
-	}
-	b.StopTimer()
+	produceTimed(b, cl, 1024)
 }
 
 // BenchmarkSlowFollower shows how replication between two brokers scales with num.replica.fetchers on a machine with few
@@ -70,20 +57,25 @@ func BenchmarkSlowFollower(b *testing.B) {
 			if _, err := cl.Request(b.Context(), &kmsg.CreateTopicsRequest{TimeoutMillis: 10_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}); err != nil {
 				b.Fatal(err)
 			}
-			value := make([]byte, recordBytes)
-			b.SetBytes(recordBytes)
-			b.ResetTimer()
-			for range b.N { // Unlike b.Loop, this lets the time of Flush count.
-				cl.Produce(b.Context(), &kgo.Record{Topic: "t", Value: value}, func(_ *kgo.Record, err error) {
-					if err != nil {
-						b.Error(err)
-					}
-				})
-			}
-			if err := cl.Flush(b.Context()); err != nil {
-				b.Fatal(err)
-			}
-			b.StopTimer()
+			produceTimed(b, cl, recordBytes)
 		})
 	}
+}
+
+// produceTimed measures the time until b.N records of one size are acknowledged by the topic "t".
+func produceTimed(b *testing.B, cl *kgo.Client, recordBytes int) {
+	value := make([]byte, recordBytes)
+	b.SetBytes(int64(recordBytes))
+	b.ResetTimer()
+	for range b.N { // Unlike b.Loop, this lets the time of Flush count.
+		cl.Produce(b.Context(), &kgo.Record{Topic: "t", Value: value}, func(_ *kgo.Record, err error) {
+			if err != nil {
+				b.Error(err)
+			}
+		})
+	}
+	if err := cl.Flush(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	b.StopTimer()
 }
