@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -57,35 +56,46 @@ func (h *hosts) delay(oneWay func(from, to int) time.Duration) {
 }
 
 // A stalledConnection is one TCP connection between two distant hosts, on which the sender's packets no longer arrive.
+// A connection is identified by its source port and its destination port, as they appear in the TCP header.
 type stalledConnection struct {
 	from, to int
-	ports    atomic.Uint32 // the source and the destination port, or 0 until a connection is chosen
+
+	mu        sync.Mutex
+	sentBytes map[uint32]int // by connection; stallConnection chooses from these
+	chosen    uint32         // 0 until then
 }
 
-// stallConnection permanently stalls the next connection that carries records from one distant host to another. It returns
-// once there is one. Their other connections continue, as when a firewall or a route loses a single flow.
+// stallConnection permanently stalls the connection that sends the most bytes from one distant host to another. Between
+// brokers, that is one which replicates. Their other connections continue, as when a firewall or a route loses a single flow.
 func (h *hosts) stallConnection(from, to int) {
-	s := &stalledConnection{from: from, to: to}
+	const observationTime = 2 * time.Second
+	s := &stalledConnection{from: from, to: to, sentBytes: make(map[uint32]int)}
 	h.stalled.Store(s)
-	for deadline := time.Now().Add(time.Minute); s.ports.Load() == 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			h.t.Fatalf("host %d sends no records to host %d", from, to)
+	time.Sleep(observationTime)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for connection, size := range s.sentBytes {
+		if size > s.sentBytes[s.chosen] {
+			s.chosen = connection
 		}
+	}
+	if s.chosen == 0 {
+		h.t.Fatalf("host %d sends nothing to host %d", from, to)
 	}
 }
 
-// drops reports whether an IPv4 packet belongs to the connection. s may be nil.
+// drops counts an IPv4 packet, and reports whether it belongs to the stalled connection. s may be nil.
 func (s *stalledConnection) drops(from, to int, packet []byte) bool {
-	const protocolByte, minRecordsPacket = 9, 2000
+	const protocolByte = 9
 	if s == nil || from != s.from || to != s.to || packet[protocolByte] != unix.IPPROTO_TCP {
 		return false
 	}
 	headerSize := 4 * int(packet[0]&0xf)
-	ports := binary.BigEndian.Uint32(packet[headerSize:])
-	if len(packet) >= minRecordsPacket {
-		s.ports.CompareAndSwap(0, ports)
-	}
-	return s.ports.Load() == ports
+	connection := binary.BigEndian.Uint32(packet[headerSize:])
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sentBytes[connection] += len(packet)
+	return connection == s.chosen
 }
 
 // addTUN gives a host a device whose packets the test reads and writes.
