@@ -106,15 +106,22 @@ func (b *Backup) Read(ctx context.Context, number, atMs int64) (*Checkpoint, err
 		oldest.Number, oldest.FormatTime(), newest.Number, newest.FormatTime())
 }
 
-// Select is Read for an operator's choice of a moment. It also drops the final checkpoints after that moment from b.Finals, so that
-// FindTopic returns nothing later.
+// Select is Read for an operator's choice of a moment. It also drops final checkpoints from b.Finals, so that FindTopic returns each
+// topic as it was at that moment: those that are later than the moment, and those that the selected checkpoint has followed.
 func (b *Backup) Select(ctx context.Context, number, atMs int64) (*Checkpoint, error) {
 	c, err := b.Read(ctx, number, atMs)
-	if err == nil && number != AnyNumber {
+	if err != nil || number == AnyNumber && atMs == AnyTime {
+		return c, err
+	}
+	if number != AnyNumber {
 		atMs = c.Name.Time.UnixMilli()
 	}
-	b.Finals = slices.DeleteFunc(b.Finals, func(n Name) bool { return atMs != AnyTime && n.Time.UnixMilli() > atMs })
-	return c, err
+	topics := c.TopicsByID()
+	b.Finals = slices.DeleteFunc(b.Finals, func(n Name) bool {
+		isFollowed := topics[n.Final.ID] != nil && n.Time.Before(c.Name.Time)
+		return n.Time.UnixMilli() > atMs || isFollowed
+	})
+	return c, nil
 }
 
 func (b *Backup) download(ctx context.Context, n Name) (*Checkpoint, error) {
@@ -160,8 +167,8 @@ type TopicVersion struct {
 }
 
 // FindTopic returns each topic that had the given name or ID in checkpoint c or before, or in one of b.Finals, newest first. A name
-// matches several topics if it was deleted and created again. Each result is from the last checkpoint that has the topic. FindTopic
-// fails like ReadCheckpoint.
+// matches several topics if it was deleted and created again. Each result is from the topic's Source. FindTopic fails
+// like ReadCheckpoint.
 func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) (versions []TopicVersion, _ error) {
 	for _, s := range b.ListSources(c) {
 		if !s.Matches(nameOrID) {
@@ -178,7 +185,7 @@ func (b *Backup) FindTopic(ctx context.Context, c *Checkpoint, nameOrID string) 
 	return versions, nil
 }
 
-// A Source is the last checkpoint that has a topic.
+// A Source is the checkpoint that has the last state of a topic.
 type Source struct {
 	topic      FinalTopic
 	Checkpoint Name
@@ -192,21 +199,36 @@ func (s Source) Matches(nameOrID string) bool {
 	return s.topic.ID.String() == nameOrID || s.topic.NameHash == xxh3.HashString(nameOrID)
 }
 
+// FinalClosedTime is for how long a topic accepts no records after the time of its final checkpoint, even if its deletion fails.
+const FinalClosedTime = 15 * time.Second
+
 // ListSources returns the source of each topic that checkpoint c, an earlier checkpoint or one of b.Finals has, newest first.
+//
+// A topic's source is usually its final checkpoint. An ordinary checkpoint that was taken during the deletion can have a later time, but
+// it cannot have later records, and it may lack the last ones. An ordinary checkpoint is therefore the source only if it was taken after
+// FinalClosedTime, which means that the deletion has failed.
 func (b *Backup) ListSources(c *Checkpoint) (sources []Source) {
-	for _, n := range slices.Backward(b.Finals) { // They come first, so that they win if the times are equal.
+	closedUntil := make(map[protocol.UUID]time.Time)
+	for _, n := range b.Finals {
+		closedUntil[n.Final.ID] = n.Time.Add(FinalClosedTime)
+	}
+	for _, n := range slices.Backward(b.Finals) {
 		sources = append(sources, Source{n.Final, n})
 	}
+	addOrdinary := func(topic FinalTopic, n Name) {
+		if n.Time.After(closedUntil[topic.ID]) {
+			sources = append(sources, Source{topic, n})
+		}
+	}
 	for _, t := range c.Topics {
-		sources = append(sources, Source{NewFinalTopic(t.ID.UUID, t.Name), c.Name})
+		addOrdinary(NewFinalTopic(t.ID.UUID, t.Name), c.Name)
 	}
 	for _, r := range slices.Backward(c.Removed) {
 		if last, isRetained := b.FindLast(r); isRetained {
-			sources = append(sources, Source{NewFinalTopic(r.ID.UUID, r.Name), last})
+			addOrdinary(NewFinalTopic(r.ID.UUID, r.Name), last)
 		}
 	}
 
-	// A final checkpoint is usually a topic's last one. But if the deletion has failed, later ordinary checkpoints have the topic too.
 	slices.SortStableFunc(sources, func(x, y Source) int { return y.Checkpoint.Time.Compare(x.Checkpoint.Time) })
 	isListed := make(map[protocol.UUID]bool)
 	return slices.DeleteFunc(sources, func(s Source) bool {

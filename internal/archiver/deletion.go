@@ -28,8 +28,10 @@ const (
 	maxFinalRound    = 15 * time.Second
 	finalCutPatience = 3 * time.Second
 	finalUploadTime  = 11 * time.Second
-	// closeMargin is how long a topic stays closed after the deadline of its final round, so that the deletion can be committed.
-	closeMargin = 3 * time.Second
+	// closeTime is how long a topic stays closed from the start of its final round. closeMargin is the part of that time after the
+	// round's deadline, in which the deletion can be committed.
+	closeTime   = finalCutPatience + archive.FinalClosedTime
+	closeMargin = closeTime - maxFinalRound
 )
 
 // A deletion is what distinguishes a final round from an ordinary one.
@@ -98,7 +100,7 @@ func (a *Archiver) runFinalRound(ctx context.Context, topics []metadata.TopicID,
 		return nil, fmt.Errorf("the backup is failing: %w", err)
 	}
 	r := a.newRound()
-	r.deletion = &deletion{topics: make(map[metadata.TopicID]bool), isReplacement: isReplacement, reopenAt: r.began.Add(maxFinalRound + closeMargin)}
+	r.deletion = &deletion{topics: make(map[metadata.TopicID]bool), isReplacement: isReplacement, reopenAt: r.began.Add(closeTime)}
 	for _, id := range topics {
 		r.deletion.topics[id] = true
 	}
