@@ -18,7 +18,8 @@ import (
 	"github.com/travisjeffery/jocko/test/s3server"
 )
 
-var tierGoals = []goal{lower("first record ms", 0, 0).atMost(500), lower("peak RSS MiB", 0, 0).atMost(250)}
+// The goal for the memory is the largest cache, which a broker with 32 GiB has, and 200 MiB for everything else.
+var tierGoals = []goal{lower("first record ms", 0, 0).atMost(500), lower("peak RSS MiB", 0, 0).atMost(1024 + 200)}
 
 // tierRead reads one evicted partition from a store with 50 ms of latency, over a link of bytesPerSecond. Each step begins with a
 // restarted broker.

@@ -38,9 +38,10 @@ func TestHeapPerPartition(t *testing.T) {
 		defer restarted.Stop()
 		return liveHeap() - before
 	}
-	fixed := restartCost(1)
+	// Memory of earlier tests can be freed during a measurement, which lowers its result.
+	fixed := max(restartCost(1), restartCost(1), restartCost(1))
 	got := (restartCost(partitions) - fixed) / partitions
-	t.Logf("%d bytes per partition", got)
+	t.Logf("%d bytes per partition, and %d for the node", got, fixed)
 	if got > limit {
 		t.Errorf("an empty partition holds %d bytes of heap, want at most %d", got, limit)
 	}
