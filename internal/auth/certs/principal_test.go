@@ -38,69 +38,11 @@ func TestDistinguishedNameMatchesJava(t *testing.T) {
 	}
 }
 
-func TestMappingRulesMatchKafka(t *testing.T) {
-	for _, row := range vectors(t, "rules.tsv") {
-		rules, err := parseMappingRules(row[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := rules.apply(row[1])
-		if err != nil {
-			got = "(no match)"
-		}
-		if got != row[2] {
-			t.Errorf("%s maps %s to %q, want %q", row[0], row[1], got, row[2])
-		}
-	}
-}
-
-func TestMappingDoesNotFoldNamesIntoASCII(t *testing.T) {
-	for _, c := range []struct{ rule, name string }{
-		{"RULE:^CN=(.*)$/$1/L", "CN=adm\u0130n"},
-		{"RULE:(?i)^cn=kafka$/admin/", "CN=\u212aafka"},
-		{"RULE:(?i)^(?!x)cn=kafka$/admin/", "CN=\u212aafka"},
-		{"RULE:(?i)^(?!x)cn=admin$/admin/", "CN=adm\u0130n"},
-		{"RULE:(?i)^(?!x)cn=admin$/admin/", "CN=adm\u0131n"},
-	} {
-		rules, err := parseMappingRules(c.rule)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, _ := rules.apply(c.name); got == "admin" {
-			t.Errorf("%s maps %+q to admin", c.rule, c.name)
-		}
-	}
-}
-
-func TestBacktrackingIsBounded(t *testing.T) {
-	rules := must(parseMappingRules(`RULE:^(?!x)(a|aa)+\1$/b/,DEFAULT`))
-	if name, err := rules.apply(strings.Repeat("a", 200) + "!"); err == nil {
-		t.Errorf("a later rule mapped the name to %s", name)
-	}
-}
-
-func TestInvalidMappingRules(t *testing.T) {
-	for _, text := range []string{
-		"", "default", "DEFAULTS", "RULE:a/b", "RULE:a/b/L/", "RULE:(/b/", "RULE:a/$/", "RULE:a/${b}/", "DEFAULT,RUL:a/b/",
-		"RULE:[a-z&&[^b]]/b/", "RULE:[a[b]]/b/", `RULE:\h/b/`,
-	} {
-		if _, err := parseMappingRules(text); err == nil {
-			t.Errorf("%q was accepted", text)
-		}
-	}
-}
-
 // Clients control their distinguished names, so no name may cause a panic.
-func FuzzPrincipal(f *testing.F) {
-	names := vectors(f, "names.tsv")
-	for i, row := range vectors(f, "rules.tsv") {
-		der, _ := hex.DecodeString(names[i%len(names)][0])
-		f.Add(row[0], der)
+func FuzzDistinguishedName(f *testing.F) {
+	for _, row := range vectors(f, "names.tsv") {
+		der, _ := hex.DecodeString(row[0])
+		f.Add(der)
 	}
-	f.Fuzz(func(_ *testing.T, text string, der []byte) {
-		name, _ := DistinguishedName(der)
-		if rules, err := parseMappingRules(text); err == nil {
-			_, _ = rules.apply(name)
-		}
-	})
+	f.Fuzz(func(_ *testing.T, der []byte) { _, _ = DistinguishedName(der) })
 }

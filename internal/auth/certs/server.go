@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth/mapping"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -51,7 +52,7 @@ type Server struct {
 type serverState struct {
 	digest   [sha256.Size]byte
 	config   *tls.Config
-	rules    mappingRules
+	rules    mapping.CertificateRules
 	required bool // ssl.client.auth=required
 	warnings []string
 	notes    []string // about entries of the stores
@@ -87,7 +88,11 @@ func (s *Server) TLSConfig() *tls.Config {
 
 // PrincipalName applies ssl.principal.mapping.rules to a client certificate. It fails if no rule matches.
 func (s *Server) PrincipalName(c *x509.Certificate) (string, error) {
-	return s.current.Load().rules.principalName(c)
+	name, err := DistinguishedName(c.RawSubject)
+	if err != nil {
+		return "", err
+	}
+	return s.current.Load().rules.Apply(name)
 }
 
 // RequiresClientCertificate reports whether ssl.client.auth is required.
@@ -225,7 +230,7 @@ func (s *Server) build(broker config.Lookup, previous *serverState) (*serverStat
 	if next.config, next.warnings, err = src.baseConfig(); err != nil {
 		return nil, err
 	}
-	if next.rules, err = parseMappingRules(config.SSLPrincipalMappingRules.In(src.cfg)); err != nil {
+	if next.rules, err = mapping.ParseCertificateRules(config.SSLPrincipalMappingRules.In(src.cfg)); err != nil {
 		return nil, fmt.Errorf("%s: %w", src.name(config.SSLPrincipalMappingRules.Key), err)
 	}
 	if err := s.loadKeystore(src, next); err != nil {

@@ -1,4 +1,4 @@
-package certs
+package mapping
 
 import (
 	"regexp"
