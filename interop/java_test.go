@@ -42,7 +42,7 @@ func javaClassPath(t *testing.T) string {
 			"jocko-interop-java-"); compiled.err == nil {
 			_, compiled.err = tryOutput(exec.Command("javac", "-cp", jars, "-d", compiled.dir,
 				"java/Client.java", "java/Members.java", "java/Transactions.java", "java/SaslClient.java",
-				"java/ShareWorker.java"), "")
+				"java/ShareWorker.java", "java/RoundTrips.java"), "")
 		}
 	})
 	if compiled.err != nil {

@@ -74,6 +74,7 @@ type securityFlags struct {
 	user, passwordFile, mechanism string
 	delegationToken               bool
 	oauthTokenFile                string
+	keytab                        string
 }
 
 func (s *securityFlags) addFlags(cmd *cobra.Command) {
@@ -99,9 +100,10 @@ func (s *securityFlags) addDetailFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.key, "tls-key", "", "`FILE` with the client's private key")
 	f.StringVar(&s.user, "sasl-user", "", "authenticate as `USER`")
 	f.StringVar(&s.passwordFile, "sasl-password-file", "", "`FILE` with the password (default: $"+passwordEnv+" or a prompt)")
-	f.StringVar(&s.mechanism, "sasl-mechanism", "", "`NAME`: SCRAM-SHA-256 (default), SCRAM-SHA-512 or PLAIN")
+	f.StringVar(&s.mechanism, "sasl-mechanism", "", "`NAME`: SCRAM-SHA-256 (default), SCRAM-SHA-512, PLAIN, or GSSAPI for the ticket of kinit")
 	f.BoolVar(&s.delegationToken, "sasl-delegation-token", false, "the user and password are a delegation token's ID and HMAC")
 	f.StringVar(&s.oauthTokenFile, "sasl-oauth-token-file", "", "use OAUTHBEARER with the access token in `FILE`")
+	f.StringVar(&s.keytab, "sasl-keytab", "", "use GSSAPI with the keytab `FILE`; --sasl-user is the principal (preview)")
 }
 
 // loadProperties returns the client properties from the connection's file or profile, its flags and the environment.
@@ -190,7 +192,8 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 	if err != nil {
 		return err
 	}
-	useTLS, useSASL := s.tls || s.ca+s.cert+s.key != "", s.user+s.oauthTokenFile != ""
+	useKerberos := s.keytab != "" || strings.EqualFold(s.mechanism, sasl.GSSAPI)
+	useTLS, useSASL := s.tls || s.ca+s.cert+s.key != "", useKerberos || s.user+s.oauthTokenFile != ""
 	if useTLS || useSASL {
 		clientconfig.SetProtocol(p, useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL())
 	}
@@ -199,6 +202,8 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 		p[clientconfig.SASLMechanism] = strings.ToUpper(s.mechanism)
 	}
 	switch {
+	case useKerberos:
+		return s.applyKerberos(p)
 	case s.user != "" && s.oauthTokenFile != "":
 		return usagef("--sasl-user and --sasl-oauth-token-file cannot be used together")
 	case s.user == "" && (s.passwordFile != "" || s.delegationToken):
@@ -209,11 +214,36 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 		return err
 	case s.user != "":
 		password, err := readPassword(cmd, "sasl", s.user, s.passwordFile, passwordEnv)
-		p[clientconfig.SASLMechanism] = cmp.Or(p[clientconfig.SASLMechanism], clientconfig.DefaultMechanism)
+		if saved := p[clientconfig.SASLMechanism]; saved == "" || clientconfig.MechanismName(p) == sasl.GSSAPI { // GSSAPI takes no password
+			p[clientconfig.SASLMechanism] = clientconfig.DefaultMechanism
+		}
 		clientconfig.SetPassword(p, s.user, password, s.delegationToken)
 		return err
 	case s.mechanism != "" && !protocol.UsesSASL():
 		return usagef("--sasl-user is missing")
+	}
+	return nil
+}
+
+// applyKerberos makes p log in with the keytab of the flags or, without one, with the Kerberos settings that p already has.
+func (s *securityFlags) applyKerberos(p config.Map) error {
+	switch {
+	case s.mechanism != "" && !strings.EqualFold(s.mechanism, sasl.GSSAPI):
+		return usagef("--sasl-keytab is for the mechanism GSSAPI, and not for %s", s.mechanism)
+	case s.passwordFile != "" || s.oauthTokenFile != "" || s.delegationToken:
+		return usagef("GSSAPI takes neither a password nor a token: run kinit, or use --sasl-keytab")
+	case s.keytab != "" && s.user == "":
+		return usagef("--sasl-keytab needs the Kerberos principal in --sasl-user")
+	}
+	p[clientconfig.SASLMechanism] = sasl.GSSAPI
+	if !strings.Contains(p[clientconfig.SASLJAASConfig], sasl.Krb5LoginModule) { // the flags replace a saved password
+		delete(p, clientconfig.SASLJAASConfig)
+	}
+	if s.keytab != "" {
+		p[clientconfig.KerberosKeytab] = s.keytab
+	}
+	if s.user != "" {
+		p[clientconfig.KerberosPrincipal] = s.user
 	}
 	return nil
 }
@@ -308,7 +338,8 @@ func replaceSecretFile(path string, data []byte) error {
 func encodeClientProperties(p config.Map) (text []byte, err error) {
 	p = maps.Clone(p)
 	for name, path := range p {
-		if strings.HasSuffix(name, ".location") && path != "" && !config.Reference.MatchString(path) {
+		isPath := strings.HasSuffix(name, ".location") || name == clientconfig.KerberosKeytab || name == clientconfig.KerberosConfigFile
+		if isPath && path != "" && !config.Reference.MatchString(path) {
 			if p[name], err = filepath.Abs(path); err != nil {
 				return nil, err
 			}

@@ -188,7 +188,7 @@ func (c *consoleCommand) newProvider(mechanisms []string) (_ *console.Provider, 
 
 // removeCredentials loads the connection's properties without SASL, and returns the mechanisms to offer instead.
 func (c *consoleCommand) removeCredentials() (mechanisms []string, err error) {
-	if c.conn.security.user+c.conn.security.oauthTokenFile != "" {
+	if c.conn.security.user+c.conn.security.oauthTokenFile+c.conn.security.keytab != "" {
 		return nil, usagef("--login cannot be combined with SASL credentials")
 	}
 	mechanism := c.conn.security.mechanism

@@ -14,7 +14,7 @@ import (
 // TestPreviewsAreMarked infers from each name whether it belongs to a preview, because a release would freeze a command, config
 // or metric whose mark was forgotten.
 func TestPreviewsAreMarked(t *testing.T) {
-	previewName := regexp.MustCompile(`^jocko backup\b|^(log\.)?(backup|remote|local)\.|_(backup|tier|local_log)_`)
+	previewName := regexp.MustCompile(`^jocko backup\b|^(log\.)?(backup|remote|local)\.|^sasl\.kerberos\.|_(backup|tier|local_log)_`)
 	check := func(name, description string) {
 		isMarked := strings.Contains(description, "may change in a minor release")
 		if want := previewName.MatchString(name); isMarked != want {

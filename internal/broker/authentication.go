@@ -101,9 +101,11 @@ func (b *Broker) handleRawToken(rq *Request, s *saslSession) (server.Finish, err
 		return nil, errAuthenticationFailed
 	}
 	rq.Conn.NoWait()
+	// The other mechanisms end with a message from the broker, even if that is empty. A GSSAPI client expects no such message.
+	sendEmpty := s.mechanism.Name != sasl.GSSAPI
 	return func(_ context.Context, out *protocol.Encoder) server.After {
 		_, _ = out.Write(challenge) // never fails
-		return server.After{SendEmpty: true}
+		return server.After{SendEmpty: sendEmpty}
 	}, nil
 }
 
@@ -162,10 +164,14 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	b.countLogin(rq, s, true)
 	reauth := s.established
 	s.state, s.exchange, s.established, s.tokenID = authenticated, nil, true, id.TokenID
+	fields := b.loginFields(rq, s)
+	if id.KerberosPrincipal != "" { // several Kerberos principals can have the same user name
+		fields = append(fields, "kerberos_principal", id.KerberosPrincipal)
+	}
 	if reauth {
-		b.audit.Info("re-authentication succeeded", b.loginFields(rq, s)...)
+		b.audit.Info("re-authentication succeeded", fields...)
 	} else {
-		b.audit.Info("authentication succeeded", b.loginFields(rq, s)...)
+		b.audit.Info("authentication succeeded", fields...)
 		rq.Conn.SetAuthenticated()
 		if b.assignTenant(rq.Conn, rq.connection()) != nil {
 			s.state = failed

@@ -46,7 +46,7 @@ const (
 // SchemaRegistryPrefix starts the names of the properties that configure a schema registry client.
 const SchemaRegistryPrefix = "schema.registry."
 
-// DefaultMechanism is the SASL mechanism if the properties name none.
+// DefaultMechanism is the SASL mechanism if the properties name none, and have no settings for Kerberos.
 const DefaultMechanism = sasl.SCRAMSHA256
 
 // librdkafkaNames maps librdkafka's property names to the Java client's.
@@ -161,6 +161,7 @@ func IgnoredProperties(p config.Map) []string {
 		return config.IsProviderKey(name) || strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
 			BootstrapServers, SecurityProtocol, SASLMechanism, SASLJAASConfig, OAuthTokenEndpoint, oauthClientID,
 			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class", "basic.auth.credentials.source",
+			KerberosKeytab, KerberosPrincipal, KerberosConfigFile, kerberosServiceName,
 		}, name)
 	})
 }
@@ -221,7 +222,11 @@ func WithDialer(dial func(ctx context.Context, network, addr string) (net.Conn, 
 
 // MechanismName returns the SASL mechanism that client properties select, in upper case. It does not validate it.
 func MechanismName(p config.Map) string {
-	return strings.ToUpper(cmp.Or(strings.TrimSpace(p[SASLMechanism]), DefaultMechanism))
+	name := strings.ToUpper(strings.TrimSpace(p[SASLMechanism]))
+	if name == "" && impliesKerberos(p) {
+		return sasl.GSSAPI
+	}
+	return cmp.Or(name, DefaultMechanism)
 }
 
 func newMechanism(p config.Map, warn certs.Warn) (kgosasl.Mechanism, error) {
@@ -233,8 +238,11 @@ func newMechanism(p config.Map, warn certs.Warn) (kgosasl.Mechanism, error) {
 		}
 	}
 	name := MechanismName(p)
-	if name == sasl.OAuthBearer {
+	switch name {
+	case sasl.OAuthBearer:
 		return newOAuthMechanism(p, jaas.Options, warn)
+	case sasl.GSSAPI:
+		return newKerberosMechanism(p, jaas)
 	}
 	token := strings.EqualFold(jaas.Options["tokenauth"], "true")
 	return NewPasswordMechanism(name, jaas.Options["username"], jaas.Options["password"], token)
@@ -253,7 +261,7 @@ func NewPasswordMechanism(name, user, password string, token bool) (kgosasl.Mech
 	case sasl.SCRAMSHA512:
 		mechanism = credentials.AsSha512Mechanism()
 	default:
-		return nil, fmt.Errorf("%s=%s: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", SASLMechanism, name)
+		return nil, fmt.Errorf("%s=%s: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", SASLMechanism, name)
 	}
 	if user == "" || password == "" {
 		return nil, fmt.Errorf("%s: %s needs a username and a password", SASLJAASConfig, name)

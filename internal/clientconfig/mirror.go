@@ -13,6 +13,7 @@ import (
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -107,10 +108,14 @@ func SourceOptions(p config.Map, dial func(ctx context.Context, network, addr st
 	if !protocol.UsesSASL() {
 		return opts, nil
 	}
-	if _, err := newMechanism(p, warn); err != nil {
+	mechanism, err := newMechanism(p, warn)
+	if err != nil {
 		return nil, err
 	}
-	return append(opts, kgo.SASL(reloadingMechanism{p, warn})), nil
+	if mechanism.Name() == sasl.OAuthBearer {
+		mechanism = reloadingMechanism{p, warn}
+	}
+	return append(opts, kgo.SASL(mechanism)), nil
 }
 
 // handshakeTimeout is as long as kgo waits for a response. On a saturated link, each round trip can take seconds.

@@ -89,7 +89,7 @@ func (o Overrides) Get(name string) string { return o.properties[name] }
 var supersededProperties = map[string][]string{
 	"ssl.truststore.location":    {"ssl.truststore."},
 	"ssl.keystore.location":      {"ssl.key"},
-	SASLJAASConfig:               {saslUsername, saslPassword},
+	SASLJAASConfig:               {saslUsername, saslPassword, KerberosKeytab, KerberosPrincipal},
 	SchemaRegistryPrefix + "url": {SchemaRegistryPrefix},
 }
 

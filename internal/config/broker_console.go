@@ -17,7 +17,7 @@ var (
 	})}
 	ConsoleListenerName = Text{declare(Brokers, Key{
 		Name: "console.listener.name", Type: TypeString, Null: true, JockoOnly: true,
-		Doc: "Listener through which the console connects to the cluster. Users must log in if it uses SASL. The default is the first SASL listener or, if there is none, the inter-broker listener.",
+		Doc: "Listener through which the console connects to the cluster. Users must log in if it uses SASL. The default is the first SASL listener that enables a mechanism other than GSSAPI or, if there is none, the inter-broker listener.",
 	})}
 	ConsoleClientConfig = Text{declare(Brokers, Key{
 		Name: "console.client.config", Type: TypeString, Null: true, JockoOnly: true,

@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/preview"
 )
 
 // Kafka's broker keys for SASL and delegation tokens.
@@ -38,12 +40,12 @@ var (
 	SASLEnabledMechanisms = List{declare(Brokers, Key{
 		Name: "sasl.enabled.mechanisms", Type: TypeList, Default: "GSSAPI", Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "Enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. A SASL listener needs this key, because the default, GSSAPI, is not supported. It cannot be changed dynamically.",
+		Doc:  "Enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI (Kerberos). It cannot be changed dynamically.",
 	})}
 	SASLJAASConfig = Text{declare(Brokers, Key{
 		Name: "sasl.jaas.config", Type: TypePassword, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "JAAS login configuration of a SASL mechanism. PLAIN reads its users from the user_NAME options. Other mechanisms do not need it. It cannot be changed dynamically.",
+		Doc:  "JAAS login configuration of a SASL mechanism. PLAIN reads its users from the user_NAME options, and GSSAPI reads the options keyTab and principal. Other mechanisms do not need it. It cannot be changed dynamically.",
 	})}
 	SASLJAASFile = Text{declare(Brokers, Key{
 		Name: "sasl.jaas.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
@@ -114,11 +116,32 @@ var (
 	})}
 	SASLServerCallbackHandlerClass = Text{declare(Brokers, Key{
 		Name: "sasl.server.callback.handler.class", Type: TypeClass, Null: true, Importance: Medium,
-		Doc: "Java class of the SASL server callback handler. Only the names of Kafka's PLAIN and SCRAM handlers and of OAuthBearerValidatorCallbackHandler are accepted. Their behavior is built in.",
+		Doc: "Java class of the SASL server callback handler. Only the names of Kafka's PLAIN, SCRAM and GSSAPI handlers and of OAuthBearerValidatorCallbackHandler are accepted. Their behavior is built in.",
 	})}
 	SASLServerMaxReceiveSize = Bytes{declare(Brokers, Key{
 		Name: "sasl.server.max.receive.size", Type: TypeInt, Default: "524288", Importance: Medium,
 		Doc: "Maximum size of a SASL message before a connection is authenticated.",
+	})}
+)
+
+// The keys for GSSAPI (Kerberos).
+var (
+	KerberosConfigFile = Text{declare(Brokers, Key{
+		Name: "sasl.kerberos.config.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Preview: preview.Kerberos,
+		Doc:     "Path of krb5.conf, from which the broker reads the default realm, the allowed clock skew and the permitted encryption types. The default is the file that -Djava.security.krb5.conf names in KAFKA_OPTS, or else the files in KRB5_CONFIG, or else /etc/krb5.conf if it exists.",
+	})}
+	KerberosPrincipalRules = List{declare(Brokers, Key{
+		Name: "sasl.kerberos.principal.to.local.rules", Type: TypeList, Default: "DEFAULT",
+		Importance: Medium, Mode: PerBroker,
+		Preview: preview.Kerberos,
+		Doc:     "Rules that derive a user name from a Kerberos principal. The first matching rule applies, and a principal that matches no rule cannot log in. DEFAULT returns the first component of a principal of the default realm. It cannot be changed dynamically.",
+	})}
+	KerberosServiceName = Text{declare(Brokers, Key{
+		Name: "sasl.kerberos.service.name", Type: TypeString, Null: true, Importance: Medium,
+		Mode:    PerBroker,
+		Preview: preview.Kerberos,
+		Doc:     "The first component of the broker's Kerberos principal, which clients set under the same name. The broker accepts tickets for the principal of its Krb5LoginModule, and logs a warning if this name differs. It cannot be changed dynamically.",
 	})}
 )
 
@@ -135,12 +158,11 @@ var (
 )
 
 const (
-	noKerberos    = "GSSAPI (Kerberos) is not supported."
 	noScopes      = "Scopes play no part in authorization: ACLs apply to the token's subject and groups."
 	noBrokerLogin = "Nodes authenticate each other with the cluster secret, so a broker never logs in with SASL."
 )
 
-// Kafka's keys for Kerberos and for a broker's own logins.
+// Kafka's keys for a broker's own logins.
 var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "sasl.client.callback.handler.class", Type: TypeClass, Null: true, Importance: Medium,
@@ -150,37 +172,25 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "sasl.kerberos.kinit.cmd", Type: TypeString, Default: "/usr/bin/kinit",
 		Importance: Medium, Mode: PerBroker,
-		Status: Unsupported, Reason: noKerberos,
+		Status: NotNeeded, Reason: noBrokerLogin,
 		Doc: "The kinit command.",
 	}),
 	declare(Brokers, Key{
 		Name: "sasl.kerberos.min.time.before.relogin", Type: TypeLong, Default: "60000",
 		Importance: Medium, Mode: PerBroker,
-		Status: Unsupported, Reason: noKerberos,
+		Status: NotNeeded, Reason: noBrokerLogin,
 		Doc: "Minimum time between Kerberos login attempts.",
-	}),
-	declare(Brokers, Key{
-		Name: "sasl.kerberos.principal.to.local.rules", Type: TypeList, Default: "DEFAULT",
-		Importance: Medium, Mode: PerBroker,
-		Status: Unsupported, Reason: noKerberos,
-		Doc: "Rules that map Kerberos principals to short names.",
-	}),
-	declare(Brokers, Key{
-		Name: "sasl.kerberos.service.name", Type: TypeString, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Unsupported, Reason: noKerberos,
-		Doc: "Kerberos service name.",
 	}),
 	declare(Brokers, Key{
 		Name: "sasl.kerberos.ticket.renew.jitter", Type: TypeDouble, Default: "0.05",
 		Importance: Medium, Mode: PerBroker,
-		Status: Unsupported, Reason: noKerberos,
+		Status: NotNeeded, Reason: noBrokerLogin,
 		Doc: "Random jitter added to the Kerberos ticket renewal time.",
 	}),
 	declare(Brokers, Key{
 		Name: "sasl.kerberos.ticket.renew.window.factor", Type: TypeDouble, Default: "0.8",
 		Importance: Medium, Mode: PerBroker,
-		Status: Unsupported, Reason: noKerberos,
+		Status: NotNeeded, Reason: noBrokerLogin,
 		Doc: "Fraction of a Kerberos ticket's lifetime after which it is renewed.",
 	}),
 	declare(Brokers, Key{

@@ -33,6 +33,7 @@ const (
 	CertificateExpired    Kind = "certificate-expired"
 	ConnectionLimit       Kind = "connection-limit"
 	OAuthKeysStale        Kind = "oauth-keys-stale"
+	KeytabUnusable        Kind = "keytab-unusable"
 	LeaderIsolated        Kind = "leader-isolated" // it reaches neither the controller nor its followers
 	DiskThrottled         Kind = "disk-throttled"
 	ReplicaSlow           Kind = "replica-slow"    // a follower in the ISR holds up commits
@@ -150,6 +151,10 @@ var kindRules = []kindRule{
 	{
 		kind: OAuthKeysStale, status: Degraded,
 		one: "%s cannot download the OAuth provider's keys", many: "%s cannot download the OAuth provider's keys",
+	},
+	{
+		kind: KeytabUnusable, status: Degraded,
+		one: "%s cannot use its Kerberos keytab, and would fail to restart", many: "%s cannot use their Kerberos keytabs, and would fail to restart",
 	},
 	{
 		kind: LeaderIsolated, status: Critical, asLeader: Unwritable,

@@ -58,15 +58,8 @@ type Result struct {
 // for a mounted file that cannot be read and, in the image, if the node would start empty while a volume holds Apache
 // Kafka's or its own data.
 func Load(in config.Input, host Host) (Result, error) {
-	l := loader{Host: host, vars: make(map[string]string)}
-	var others []string
-	for _, v := range in.Environ {
-		name, value, _ := strings.Cut(v, "=")
-		l.vars[name] = value
-		if name != ImageVariable {
-			others = append(others, v)
-		}
-	}
+	l := newLoader(host, in.Environ)
+	others := slices.DeleteFunc(slices.Clone(in.Environ), func(v string) bool { return strings.HasPrefix(v, ImageVariable+"=") })
 	in.Environ = others
 	in.Resolve = func(values config.Map) (config.Map, error) { return provider.Resolve(values, others) }
 	l.inImage = l.vars[ImageVariable] == "true"
@@ -98,6 +91,15 @@ type loader struct {
 
 	values  config.Map       // from all sources; set by complete
 	derived []config.Setting // for keys that no source sets
+}
+
+func newLoader(host Host, environ []string) *loader {
+	l := &loader{Host: host, vars: make(map[string]string)}
+	for _, v := range environ {
+		name, value, _ := strings.Cut(v, "=")
+		l.vars[name] = value
+	}
+	return l
 }
 
 // sortedNames returns the variables' names in order, which makes settings and errors deterministic.

@@ -198,6 +198,9 @@ func TestLoad(t *testing.T) {
 		{"JAAS file", saslBroker + jaasOpts, nil, "sasl.jaas.file=/jaas.conf"},
 		{"JAAS file without a broker's variables", "JOCKO_LISTENERS=SASL_SSL://:1 " + jaasOpts, nil, "sasl.jaas.file=/jaas.conf"},
 		{"JAAS file and Java security option", "JOCKO_LISTENERS=SASL_SSL://:1 " + jaasOpts + "+-Djdk.tls.a=b", nil, "error: -Djdk.tls.a,"},
+		{"krb5.conf", image + "KAFKA_LISTENERS=SASL_SSL://:1 KAFKA_OPTS=-Djava.security.krb5.conf=/k", nil, "sasl.kerberos.config.file=/k"},
+		{"krb5.conf without a broker's variables", "JOCKO_LISTENERS=SASL_SSL://:1 KAFKA_OPTS=-Djava.security.krb5.conf=/k", nil, "sasl.kerberos.config.file=/k"},
+		{"default realm in a Java option", "KAFKA_LISTENERS=SASL_SSL://:1 KAFKA_OPTS=-Djava.security.krb5.realm=R", nil, "error: default_realm = R"},
 		{"config overrides JAAS option", saslBroker + jaasOpts + " JOCKO_SASL_JAAS_FILE=/a", nil, "sasl.jaas.file=/a"},
 		{
 			"Bitnami JAAS file", bitnamiSASL,

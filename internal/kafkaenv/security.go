@@ -27,8 +27,6 @@ var (
 	fileVariable = regexp.MustCompile(`^(KAFKA_(CLIENT_(USERS|PASSWORDS)|INTER_BROKER_(USER|PASSWORD)|OPTS|` +
 		`CERTIFICATE_PASSWORD|(KRAFT_)?CLUSTER_ID|TLS_(TYPE|CLIENT_AUTH)|CFG_SASL_ENABLED_MECHANISMS))_FILE$`)
 
-	jaasOption = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)`)
-
 	// securityOption matches the Java system properties that restrict TLS or the JVM's permissions.
 	securityOption = regexp.MustCompile(`-D(java\.security\.(properties|manager|policy)|` +
 		`(jdk\.tls|jdk\.certpath|javax\.net\.ssl)\.[\w.]+)`)
@@ -159,44 +157,66 @@ func (l *loader) deriveBitnamiTLS() error {
 
 var listenerClientAuth = regexp.MustCompile(`^KAFKA_TLS_(.+)_CLIENT_AUTH$`)
 
-// deriveSASL sets sasl.jaas.file or, from Bitnami's user variables, the sasl.jaas.config of each SASL listener.
+// deriveSASL sets the paths of the JAAS file and krb5.conf and, from Bitnami's user variables, the sasl.jaas.config of each SASL listener.
 func (l *loader) deriveSASL(listeners []config.Endpoint) error {
-	listeners = slices.DeleteFunc(slices.Clone(listeners), func(e config.Endpoint) bool { return !e.Protocol.UsesSASL() })
+	listeners = selectSASLListeners(listeners)
 	if len(listeners) == 0 {
 		l.reportIneffective(`_(USERS|PASSWORDS)$`, "No listener uses SASL_SSL or SASL_PLAINTEXT.")
 		return nil
 	}
-	l.deriveJAASFile(javaOptionVariables...)
-	if !l.bitnami {
-		return nil
+	if err := l.deriveSecurityFiles(listeners, javaOptionVariables...); err != nil || !l.bitnami {
+		return err
 	}
 	l.setDefault(config.SASLJAASFile.Name, findFile(l.bitnamiDirs(), "kafka_jaas.conf"), "Bitnami's JAAS file")
 	return l.deriveBitnamiUsers(listeners, config.SASLJAASFile.IsSet(l.values))
 }
 
-// deriveJAASFile sets sasl.jaas.file from the first of the variables that has the JVM option.
-func (l *loader) deriveJAASFile(variables ...string) {
+// deriveSecurityFiles sets sasl.jaas.file and sasl.kerberos.config.file, each from the first of the variables that has its JVM
+// option. It fails if a listener uses Kerberos and an option sets the default realm, which decides the names of users.
+func (l *loader) deriveSecurityFiles(saslListeners []config.Endpoint, variables ...string) error {
+	usesKerberos := slices.ContainsFunc(saslListeners, func(e config.Endpoint) bool {
+		return slices.Contains(config.SASLEnabledMechanisms.In(config.ForListener(l.values, e.Name)), sasl.GSSAPI)
+	})
 	for _, name := range variables {
-		// Within one variable the last option wins, as in the JVM.
-		if all := jaasOption.FindAllStringSubmatch(l.vars[name], -1); all != nil {
-			l.setDefault(config.SASLJAASFile.Name, all[len(all)-1][1], name)
+		l.setDefault(config.SASLJAASFile.Name, config.JavaProperty(l.vars[name], config.JavaJAASFile), name)
+		if !usesKerberos {
+			continue
+		}
+		l.setDefault(config.KerberosConfigFile.Name, config.JavaProperty(l.vars[name], config.JavaKerberosConfigFile), name)
+		if realm := config.JavaProperty(l.vars[name], "java.security.krb5.realm"); realm != "" {
+			return fmt.Errorf("%s has -Djava.security.krb5.realm, which is not supported: remove the option, and set "+
+				"default_realm = %s in krb5.conf", name, realm)
 		}
 	}
+	return nil
+}
+
+// ScriptSettings returns the settings that a node with the given config takes from the variables of kafka-server-start.sh, such as
+// KAFKA_OPTS. It fails if those variables have a security option that is not supported.
+func ScriptSettings(values config.Map, environ []string) ([]config.Setting, error) {
+	return newLoader(Host{}, environ).completeFromScriptVariables(values)
 }
 
 // completeFromScriptVariables implements config.Input.Complete for an environment that defines no broker. It applies
-// only the JAAS file, as kafka-server-start.sh would for a broker with a SASL listener.
+// only the JAAS file and krb5.conf, as kafka-server-start.sh would for a broker with a SASL listener.
 func (l *loader) completeFromScriptVariables(values config.Map) ([]config.Setting, error) {
 	l.values = maps.Clone(values)
 	endpoints, err := config.ParseEndpoints(l.values)
-	if err != nil || !slices.ContainsFunc(endpoints.Listen, func(e config.Endpoint) bool { return e.Protocol.UsesSASL() }) {
+	if err != nil {
 		return nil, nil // config.Load reports the error.
 	}
-	l.deriveJAASFile("KAFKA_OPTS", "EXTRA_ARGS")
-	if len(l.derived) == 0 {
+	listeners := selectSASLListeners(endpoints.Listen)
+	if len(listeners) == 0 {
 		return nil, nil
 	}
+	if err := l.deriveSecurityFiles(listeners, "KAFKA_OPTS", "EXTRA_ARGS"); err != nil || len(l.derived) == 0 {
+		return nil, err
+	}
 	return l.derived, l.checkJavaOptions() // the variable is evidently meant for the broker
+}
+
+func selectSASLListeners(listeners []config.Endpoint) []config.Endpoint {
+	return slices.DeleteFunc(slices.Clone(listeners), func(e config.Endpoint) bool { return !e.Protocol.UsesSASL() })
 }
 
 // deriveBitnamiUsers defines the users of KAFKA_CLIENT_USERS for PLAIN and SCRAM. Unlike Bitnami's image, it has no

@@ -13,7 +13,7 @@ import (
 // envBypassAllowed maps each import path or symbol that bypasses node.Env to the files or packages of internal/ that
 // may still use it. All other code must go through Env.
 var envBypassAllowed = map[string][]string{
-	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go", "internal/auth/sasl/passwords.go", "internal/auth/certs"},
+	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go", "internal/auth/sasl/passwords.go", "internal/auth/certs", "internal/auth/kerberos/initiator.go"},
 	"math/rand/v2.Uint64":    {"internal/commitlog"},
 	"math/rand":              {},
 	"net.Dial":               {},

@@ -108,7 +108,7 @@ func (c *fetchConn) connect(ctx context.Context) error {
 
 // login authenticates as in KIP-152.
 func (c *fetchConn) login(ctx context.Context, mechanism sasl.Mechanism) error {
-	ctx, cancel := context.WithTimeout(ctx, roundTripTimeout) // OAUTHBEARER also calls a token endpoint
+	ctx, cancel := context.WithTimeout(ctx, roundTripTimeout) // the mechanism may also call a token endpoint or a KDC
 	defer cancel()
 	var handshake kmsg.SASLHandshakeResponse
 	if err := c.roundTrip(ctx, &kmsg.SASLHandshakeRequest{Mechanism: mechanism.Name()}, &handshake); err != nil {
@@ -118,7 +118,8 @@ func (c *fetchConn) login(ctx context.Context, mechanism sasl.Mechanism) error {
 		return err
 	}
 	session, message, err := mechanism.Authenticate(ctx, c.addr)
-	for isDone := false; !isDone && err == nil; {
+	// GSSAPI is done before its last message has been sent.
+	for isDone := false; err == nil && (!isDone || len(message) > 0); {
 		sentAt := time.Now()
 		var resp kmsg.SASLAuthenticateResponse
 		if err := c.roundTrip(ctx, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}, &resp); err != nil {
@@ -130,6 +131,9 @@ func (c *fetchConn) login(ctx context.Context, mechanism sasl.Mechanism) error {
 		if resp.SessionLifetimeMillis > 0 {
 			lifetime := time.Duration(min(resp.SessionLifetimeMillis, math.MaxInt32)) * time.Millisecond
 			c.renewAt = sentAt.Add(lifetime * 3 / 4)
+		}
+		if isDone {
+			break
 		}
 		isDone, message, err = session.Challenge(resp.SASLAuthBytes)
 	}

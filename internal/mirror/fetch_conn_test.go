@@ -2,6 +2,8 @@ package mirror_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,8 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/mirror"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/kerberostest"
 )
 
 // newFetchConn returns a function that fetches the start of topic "t" on one connection, and counts the bytes of records.
@@ -49,6 +54,27 @@ func TestFetchesOutlastTheLogin(t *testing.T) {
 		}
 		_, err := source.newFetchConn(newSide(t, source.brokers, login("stranger")).wire)()
 		expect(t, "an unknown user is rejected", errors.Is(err, kerr.SaslAuthenticationFailed), true)
+	})
+}
+
+// Unlike the other mechanisms, GSSAPI ends with a message from the client.
+func TestMirrorLogsInWithKerberos(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := kerberostest.NewService(t, "127.0.0.1")
+		source := startSecured(t, jockotest.Config("sasl.enabled.mechanisms", "SCRAM-SHA-256,GSSAPI"),
+			jockotest.Config("sasl.jaas.config", service.JAAS()), jockotest.Config("sasl.kerberos.config.file", service.ConfigFile))
+		source.CreateTopic("t", 1)
+		source.produce("t", "a", "b")
+		t.Setenv("KRB5CCNAME", service.WriteTicketCache(service.NewTicket("admin@"+kerberostest.Realm)))
+		path := filepath.Join(t.TempDir(), "source.properties")
+		source.must(os.WriteFile(path, config.FormatProperties(config.Map{
+			"bootstrap.servers": source.Addr(), "security.protocol": "SASL_PLAINTEXT",
+			"sasl.kerberos.service.name": "kafka", "sasl.kerberos.config.file": service.ConfigFile,
+		}), 0o600))
+		local := startSecured(t, jockotest.SameNetworkAs(source.Broker))
+		local.mirror(source, func(r *request) { r.ConfigFile = &path })
+		local.do(protocol.MirrorPromote)
+		local.expectCopy(source, "t")
 	})
 }
 

@@ -54,6 +54,9 @@ func (n *Node) listServiceFaults() []health.Fault {
 		if err := n.sasl.servers[name].KeysError(); err != nil {
 			add(health.OAuthKeysStale, fmt.Sprintf("listener %s uses its previous keys: %v", name, redact.Error(err)))
 		}
+		if err := n.sasl.servers[name].KeytabError(); err != nil {
+			add(health.KeytabUnusable, fmt.Sprintf("listener %s uses its previous keys: %v", name, err))
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.certs.byName)) {
 		// An expired CA is still trusted, as in Kafka.

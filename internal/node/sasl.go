@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 )
@@ -23,13 +24,13 @@ type authentication struct {
 func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
 	n.sasl.servers = make(map[string]*sasl.Server)
 	n.sasl.tokens = sasl.NewTokens(config.TokenSecretKey.In(n.static))
-	passwords := sasl.NewPasswords()
+	passwords, replays := sasl.NewPasswords(), new(kerberos.ReplayCache)
 	for _, e := range n.endpoints.Listen {
 		if !e.Protocol.UsesSASL() {
 			continue
 		}
 		s, err := sasl.NewServer(ctx, n.static, e.Name, sasl.Options{
-			Tokens: n.sasl.tokens, Passwords: passwords,
+			Tokens: n.sasl.tokens, Passwords: passwords, Replays: replays,
 			Now: n.env.Now, Dial: n.env.Dial, ReadFile: os.ReadFile, Logger: n.env.Logger,
 		})
 		if err != nil {

@@ -151,7 +151,7 @@ func (c *saslConn) login(m ksasl.Mechanism) (time.Duration, error) {
 	if h.ErrorCode != 0 {
 		return 0, protocol.Error(h.ErrorCode)
 	}
-	session, message, err := m.Authenticate(context.Background(), "")
+	session, message, err := m.Authenticate(context.Background(), c.RemoteAddr().String())
 	for done := false; err == nil; {
 		resp := call[*protocol.SaslAuthenticateResponse](c, &protocol.SaslAuthenticateRequest{AuthBytes: message})
 		if resp == nil {
@@ -160,7 +160,12 @@ func (c *saslConn) login(m ksasl.Mechanism) (time.Duration, error) {
 		if resp.ErrorCode != 0 {
 			return 0, protocol.Error(resp.ErrorCode)
 		}
-		if done, message, err = session.Challenge(resp.AuthBytes); done {
+		if done { // GSSAPI is done before its last message has been sent
+			message = nil
+		} else {
+			done, message, err = session.Challenge(resp.AuthBytes)
+		}
+		if done && len(message) == 0 {
 			return time.Duration(resp.SessionLifetimeMs) * time.Millisecond, err
 		}
 	}

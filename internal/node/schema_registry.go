@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/registry"
@@ -38,6 +39,9 @@ func (n *Node) bindRegistry(comps *components) error {
 		return err
 	}
 	listener := n.endpoints.Listen[index]
+	if n.hasOnlyKerberos(listener) {
+		n.env.Logger.Warn("schema registry accepts no HTTP login, because its listener enables only GSSAPI", "listener", listener.Name)
+	}
 	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
 		addr = net.JoinHostPort(listener.Host, addr)
 	}
@@ -83,16 +87,24 @@ func (n *Node) selectRegistryListener() (int, error) {
 	return slices.Index(listeners, strictest), nil
 }
 
-// strictness ranks a listener by authentication, and then by encryption.
+// strictness ranks a listener by authentication, then by encryption, and then by whether HTTP clients can log in.
 func (n *Node) strictness(e config.Endpoint) (rank int) {
 	certificates := n.certs.byName[e.Name]
 	if e.Protocol.UsesSASL() || certificates != nil && certificates.RequiresClientCertificate() {
-		rank += 2
+		rank += 4
 	}
 	if certificates != nil {
+		rank += 2
+	}
+	if !n.hasOnlyKerberos(e) {
 		rank++
 	}
 	return rank
+}
+
+// hasOnlyKerberos reports whether GSSAPI is a listener's only SASL mechanism. The registry cannot accept that mechanism.
+func (n *Node) hasOnlyKerberos(e config.Endpoint) bool {
+	return e.Protocol.UsesSASL() && slices.Equal(n.sasl.servers[e.Name].Names(), []string{sasl.GSSAPI})
 }
 
 // newRegistry creates the schema registry and registers its handler. It is idle unless some broker has enabled it.

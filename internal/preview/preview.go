@@ -11,6 +11,7 @@ type Feature string
 const (
 	OnlineBackup  Feature = "the online backup"
 	TieredStorage Feature = "tiered storage"
+	Kerberos      Feature = "Kerberos authentication"
 )
 
 // Notice returns the sentence that ends the description of each command, config and metric of the feature.

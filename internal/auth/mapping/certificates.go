@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -15,9 +14,9 @@ type CertificateRules []certificateRule
 
 type certificateRule struct {
 	pattern     pattern // nil for DEFAULT
-	ignoresCase bool
-	replacement string // in the syntax of regexp.Regexp.Expand
-	letterCase  string // "L", "U" or ""
+	source      string  // pattern, as the rule has it
+	replacement string  // in the syntax of regexp.Regexp.Expand
+	letterCase  string  // "L", "U" or ""
 }
 
 // certificateRuleSyntax matches the first rule of a list.
@@ -52,54 +51,13 @@ func ParseCertificateRules(text string) (CertificateRules, error) {
 
 func (r *certificateRule) compile(pattern, replacement, letterCase string) (err error) {
 	r.letterCase = letterCase
-	r.ignoresCase = ignoreCaseFlag.MatchString(pattern)
+	r.source = pattern
 	if r.pattern, err = compilePattern(pattern); err != nil {
 		return err
 	}
 	r.replacement, err = translateReplacement(replacement, r.pattern.groupNames())
 	return err
 }
-
-// translateReplacement converts from the syntax of Java's Matcher.replaceAll. As in Kafka, a reference to a group
-// number that does not exist is literal text.
-func translateReplacement(java string, groups []string) (string, error) {
-	isDigit := func(i int) bool { return i < len(java) && '0' <= java[i] && java[i] <= '9' }
-	var b strings.Builder
-	for i := 0; i < len(java); i++ {
-		switch {
-		case java[i] == '\\': // certificateRuleSyntax guarantees another character
-			if i++; java[i] == '$' {
-				b.WriteByte('$')
-			}
-			b.WriteByte(java[i])
-		case java[i] != '$':
-			b.WriteByte(java[i])
-		case isDigit(i + 1):
-			group := int(java[i+1] - '0')
-			if group >= len(groups) {
-				b.WriteString("$$")
-				continue
-			}
-			for i++; isDigit(i+1) && group*10+int(java[i+1]-'0') < len(groups); i++ {
-				group = group*10 + int(java[i+1]-'0')
-			}
-			fmt.Fprintf(&b, "${%d}", group)
-		default:
-			reference, _, closed := strings.Cut(java[i:], "}")
-			if name, ok := strings.CutPrefix(reference, "${"); !ok || !closed || name == "" || !slices.Contains(groups, name) {
-				return "", errors.New("$ must be followed by a group number or {name}")
-			}
-			b.WriteString(reference + "}")
-			i += len(reference)
-		}
-	}
-	return b.String(), nil
-}
-
-// foldsToASCII holds the Kelvin sign and the long s. With the flag i, Go matches them with k and s, but Java does not.
-const foldsToASCII = "\u212a\u017f"
-
-var ignoreCaseFlag = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 
 // Apply returns the user name for a distinguished name. It fails if no rule matches, or if a rule cannot be applied safely.
 func (rules CertificateRules) Apply(name string) (string, error) {
@@ -114,21 +72,10 @@ func (rules CertificateRules) Apply(name string) (string, error) {
 		if !matched {
 			continue
 		}
-		if strings.ContainsAny(name, foldsToASCII) && r.ignoresCase {
-			return "", fmt.Errorf("%+q has a character that a case-insensitive rule would take for an ASCII letter", name)
+		if err := checkCaseFolding(r.source, name); err != nil {
+			return "", err
 		}
-		return r.convertCase(result), nil
+		return convertCase(result, r.letterCase), nil
 	}
 	return "", fmt.Errorf("no rule in ssl.principal.mapping.rules matches %q", name)
-}
-
-func (r *certificateRule) convertCase(result string) string {
-	switch r.letterCase {
-	case "L":
-		// Go alone would turn a capital I with a dot into a plain i, and so into another user.
-		return strings.ToLower(strings.ReplaceAll(result, "\u0130", "i\u0307"))
-	case "U":
-		return strings.ToUpper(result)
-	}
-	return result
 }

@@ -13,6 +13,7 @@ const (
 	PlainLoginModule       = "org.apache.kafka.common.security.plain.PlainLoginModule"
 	SCRAMLoginModule       = "org.apache.kafka.common.security.scram.ScramLoginModule"
 	OAuthBearerLoginModule = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
+	Krb5LoginModule        = "com.sun.security.auth.module.Krb5LoginModule"
 )
 
 // JAAS is the value of sasl.jaas.config: one login module and its options.

@@ -1,9 +1,10 @@
-// Package sasl implements the server side of the PLAIN, SCRAM and OAUTHBEARER mechanisms, and parses Kafka's JAAS
-// configs. It knows nothing about connections or requests: package broker carries the messages.
+// Package sasl implements the server side of the PLAIN, SCRAM, OAUTHBEARER and GSSAPI mechanisms, and parses Kafka's
+// JAAS configs. It knows nothing about connections or requests: package broker carries the messages.
 //
 // The main type is Server. Invariants:
 //
-//   - A client can only become the principal whose credential it proved: an authorization ID must name that principal.
+//   - A client can only become the principal whose credential it proved: an authorization ID must name that principal, or
+//     is ignored under GSSAPI.
 //   - Responses do not reveal whether a user or token exists.
 //   - An Error never contains a password, proof or token.
 //   - The work for one message is bounded. Key derivation and JWKS downloads are cached, and run one at a time.
@@ -18,9 +19,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -31,6 +34,7 @@ const (
 	SCRAMSHA256 = "SCRAM-SHA-256"
 	SCRAMSHA512 = "SCRAM-SHA-512"
 	OAuthBearer = "OAUTHBEARER"
+	GSSAPI      = "GSSAPI" // Kerberos
 )
 
 // Credentials is the cluster metadata that SCRAM reads. *metadata.Image implements it.
@@ -47,6 +51,8 @@ type Identity struct {
 	Groups    []string  // names of the principal's groups, sorted; must not be modified
 	TokenID   string    // the delegation token that the client used, or ""
 	Expires   time.Time // when the credential expires; zero if it does not
+
+	KerberosPrincipal string // the name from which the mapping rules derived Principal, or ""
 
 	Credential Credential // the session must end when it is revoked
 }
@@ -77,8 +83,9 @@ type Exchange interface {
 
 // Options holds a Server's dependencies.
 type Options struct {
-	Tokens    *Tokens    // nil if delegation tokens are disabled
-	Passwords *Passwords // shared by all listeners
+	Tokens    *Tokens               // nil if delegation tokens are disabled
+	Passwords *Passwords            // shared by all listeners
+	Replays   *kerberos.ReplayCache // shared by all listeners
 	Now       func() time.Time
 	Dial      func(ctx context.Context, network, addr string) (net.Conn, error)
 	ReadFile  func(path string) ([]byte, error)
@@ -97,7 +104,8 @@ type Mechanism struct {
 // Server holds the mechanisms of one listener. It is safe for concurrent use.
 type Server struct {
 	mechanisms []*Mechanism
-	keys       *keySet // nil without OAUTHBEARER
+	keys       *keySet          // nil without OAUTHBEARER
+	kerberos   *kerberosService // nil without GSSAPI
 
 	// The remaining fields are for HTTP clients.
 	users  plainUsers    // of PLAIN and SCRAM
@@ -115,19 +123,21 @@ func (s *Server) KeysError() error {
 	return *s.keys.failure.Load()
 }
 
-// NewServer validates the SASL configuration of a listener and, for OAUTHBEARER, downloads the JWKS. An error names
-// the config key. The caller must call Run.
+// KeytabError returns why the last read of the Kerberos keytab failed, or nil. The previous keys remain in use meanwhile.
+func (s *Server) KeytabError() error {
+	if s.kerberos == nil {
+		return nil
+	}
+	return s.kerberos.acceptor.KeytabError()
+}
+
+// NewServer validates the SASL configuration of a listener, downloads the JWKS for OAUTHBEARER, and reads the keytab for GSSAPI. An
+// error names the config key or the file. The caller must call Run.
 func NewServer(ctx context.Context, broker config.Lookup, listener string, o Options) (*Server, error) {
 	cfg := config.ForListener(broker, listener)
 	key, names := cfg.NameOf(config.SASLEnabledMechanisms.Key), config.SASLEnabledMechanisms.In(cfg)
-	const supported = "one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER"
-	switch {
-	case !config.SASLEnabledMechanisms.IsSet(cfg):
-		return nil, fmt.Errorf("%s is not set, and its default GSSAPI (Kerberos) is not supported: set it to %s",
-			key, supported)
-	case slices.Contains(names, "GSSAPI"):
-		return nil, fmt.Errorf("%s: GSSAPI (Kerberos) is not supported: use %s", key, supported)
-	case len(names) == 0:
+	const supported = "one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI"
+	if len(names) == 0 {
 		return nil, fmt.Errorf("%s is empty: set it to %s", key, supported)
 	}
 	fileModules, err := loadJAASFile(cfg, listener, o.ReadFile)
@@ -171,6 +181,13 @@ func (s *Server) addMechanism(ctx context.Context, cfg config.Scoped, listener, 
 		}
 		s.keys, m.NewExchange = v.keys, func(netip.Addr) Exchange { return v }
 		s.jwt = v
+	case GSSAPI:
+		service, err := newKerberosService(cfg, listener, options, o)
+		if err != nil {
+			return err
+		}
+		m.NewExchange = func(netip.Addr) Exchange { return gssapiExchange{service.acceptor.NewLogin(), service.rules} }
+		s.kerberos = service
 	default:
 		hash := SCRAMType(name)
 		m.NewExchange = func(netip.Addr) Exchange { return &scramExchange{mechanism: hash, tokens: o.Tokens, now: o.Now} }
@@ -191,6 +208,7 @@ var javaClasses = map[string]struct {
 	Plain:       {PlainLoginModule, []string{kafkaSecurity + "plain.internals.PlainServerCallbackHandler"}},
 	SCRAMSHA256: {SCRAMLoginModule, []string{kafkaSecurity + "scram.internals.ScramServerCallbackHandler"}},
 	SCRAMSHA512: {SCRAMLoginModule, []string{kafkaSecurity + "scram.internals.ScramServerCallbackHandler"}},
+	GSSAPI:      {Krb5LoginModule, []string{kafkaSecurity + "authenticator.SaslServerCallbackHandler"}},
 	OAuthBearer: {OAuthBearerLoginModule, []string{
 		kafkaSecurity + "oauthbearer.OAuthBearerValidatorCallbackHandler",
 		kafkaSecurity + "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
@@ -251,7 +269,7 @@ func loadJAASFile(cfg config.Scoped, listener string, readFile func(string) ([]b
 	}
 	all := make(moduleOptions)
 	for _, j := range slices.Backward(modules) { // as in Kafka, the first module that has an option defines it
-		if !slices.Contains([]string{PlainLoginModule, SCRAMLoginModule, OAuthBearerLoginModule}, j.Module) {
+		if !slices.Contains([]string{PlainLoginModule, SCRAMLoginModule, OAuthBearerLoginModule, Krb5LoginModule}, j.Module) {
 			return nil, fmt.Errorf("%s: login module %s is not supported", path, j.Module)
 		}
 		if all[j.Module] == nil {
@@ -286,11 +304,16 @@ func (s *Server) Names() []string {
 	return names
 }
 
-// Run refreshes the JWKS, if there is one, until ctx is done. It returns nil.
+// Run refreshes the JWKS and checks the keytab, if the listener has them, until ctx is done. It returns nil.
 func (s *Server) Run(ctx context.Context) error {
+	var running sync.WaitGroup
 	if s.keys != nil {
-		s.keys.run(ctx)
+		running.Go(func() { s.keys.run(ctx) })
 	}
+	if s.kerberos != nil {
+		running.Go(func() { s.kerberos.acceptor.Run(ctx) })
+	}
+	running.Wait()
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/kerberostest"
 )
 
 func testOptions() Options {
@@ -49,9 +51,14 @@ func TestInvalidConfigNamesTheKey(t *testing.T) {
 		iss   = "sasl.oauthbearer.expected.issuer=i\n"
 		aud   = "sasl.oauthbearer.expected.audience=a\n"
 	)
+	service := kerberostest.NewService(t, "broker")
+	gssapi := "sasl.jaas.config=" + service.JAAS() + "\nsasl.kerberos.config.file=" + filepath.ToSlash(service.ConfigFile) + "\n"
 	for _, c := range []struct{ name, config, want string }{
-		{"default", "", "sasl.enabled.mechanisms is not set, and its default GSSAPI"},
-		{"GSSAPI", "listener.name.l.sasl.enabled.mechanisms=PLAIN,GSSAPI", "listener.name.l.sasl.enabled.mechanisms: GSSAPI"},
+		{"default", "", "sasl.enabled.mechanisms is not set, and its default is GSSAPI"},
+		{"GSSAPI", "listener.name.l.sasl.enabled.mechanisms=GSSAPI", "listener.name.l.sasl.enabled.mechanisms has GSSAPI"},
+		{"no keytab", "sasl.jaas.config=" + Krb5LoginModule + " required useTicketCache=true;", "needs the options keyTab and principal"},
+		{"bad Kerberos rule", gssapi + "sasl.kerberos.principal.to.local.rules=RULE:x", "sasl.kerberos.principal.to.local.rules: invalid rule"},
+		{"rules that Kafka ignores", gssapi + "listener.name.l.gssapi.sasl.kerberos.principal.to.local.rules=DEFAULT", "has no effect in Kafka"},
 		{"no mechanism", "sasl.enabled.mechanisms=", "sasl.enabled.mechanisms is empty"},
 		{"unknown mechanism", "sasl.enabled.mechanisms=plain", `unknown mechanism "plain"`},
 		{"no users", plain, "listener.name.l.plain.sasl.jaas.config: PLAIN is enabled but has no users"},

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 )
 
@@ -232,7 +233,7 @@ func IsRejected(err error) bool {
 
 func isLoginRejected(err error) bool {
 	return errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||
-		errors.Is(err, kerr.IllegalSaslState)
+		errors.Is(err, kerr.IllegalSaslState) || errors.As(err, new(kerberos.TicketError))
 }
 
 // isNotKafka reports whether the peer responded in another protocol, such as HTTP, whose first bytes are not a valid

@@ -69,6 +69,10 @@ func NewEmbedded(cfg *config.Broker, o EmbeddedOptions) (*Embedded, error) {
 	case enable == "false" || admin == "":
 		s.disabled.Store(new("console.enable is false"))
 		return s, nil
+	case listener.Protocol.UsesSASL() && !acceptsConsoleLogins(cfg, listener):
+		s.disabled.Store(new("listener " + listener.Name + " enables only GSSAPI, with which a browser cannot log in; " +
+			"enable another mechanism too, or run `jocko console` after kinit"))
+		return s, nil
 	case enable == "auto" && s.exposed && !listener.Protocol.UsesSASL():
 		s.disabled.Store(new("admin.listener is not on loopback and there is no SASL listener to log in with; " +
 			"console.enable=true serves it without login"))
@@ -148,15 +152,33 @@ func selectListener(cfg *config.Broker) (config.Endpoint, error) {
 		return config.Endpoint{}, err
 	}
 	name := config.ConsoleListenerName.In(cfg)
-	for _, e := range endpoints.Listen {
-		if strings.EqualFold(e.Name, name) || name == "" && e.Protocol.UsesSASL() {
-			return e, nil
+	if name != "" {
+		i := slices.IndexFunc(endpoints.Listen, func(e config.Endpoint) bool { return strings.EqualFold(e.Name, name) })
+		if i < 0 {
+			return config.Endpoint{}, fmt.Errorf("%s: there is no listener %s", config.ConsoleListenerName.Name, name)
+		}
+		return endpoints.Listen[i], nil
+	}
+	preferences := []func(config.Endpoint) bool{
+		func(e config.Endpoint) bool { return acceptsConsoleLogins(cfg, e) },
+		func(e config.Endpoint) bool { return e.Protocol.UsesSASL() },
+	}
+	for _, isPreferred := range preferences {
+		if i := slices.IndexFunc(endpoints.Listen, isPreferred); i >= 0 {
+			return endpoints.Listen[i], nil
 		}
 	}
-	if name != "" {
-		return config.Endpoint{}, fmt.Errorf("%s: there is no listener %s", config.ConsoleListenerName.Name, name)
-	}
 	return endpoints.Listen[endpoints.InterBrokerIndex()], nil
+}
+
+// acceptsConsoleLogins reports whether a listener has a SASL mechanism that the console's login form supports.
+func acceptsConsoleLogins(cfg *config.Broker, listener config.Endpoint) bool {
+	mechanisms := config.SASLEnabledMechanisms.In(config.ForListener(cfg, listener.Name))
+	return listener.Protocol.UsesSASL() && len(withoutKerberos(mechanisms)) > 0
+}
+
+func withoutKerberos(mechanisms []string) []string {
+	return slices.DeleteFunc(slices.Clone(mechanisms), func(name string) bool { return name == sasl.GSSAPI })
 }
 
 // Start begins to serve the console of a broker that is ready.
@@ -186,7 +208,7 @@ func (s *Embedded) Start(n *node.Node, r node.Report) {
 	s.opt.WatchUser = func(mechanism, user string) func() bool {
 		return watchStoredKeys(func() sasl.Credentials { return n.Image() }, mechanism, user)
 	}
-	s.opt.Mechanisms = own.Mechanisms
+	s.opt.Mechanisms = withoutKerberos(own.Mechanisms) // not empty on a SASL listener, or the console would be disabled
 	s.opt.TLS = own.TLS != nil
 	s.opt.Client = []kgo.Opt{kgo.Dialer(s.newDialer(own))}
 	s.opt.Seeds = func() []string { // the others can describe the cluster while this broker is fenced

@@ -21,7 +21,8 @@ import (
 
 // An upgrade must not expose records on an admin port that other hosts can reach.
 func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
-	const withSASL = "listeners=PLAINTEXT://:9092,SASL_PLAINTEXT://:9093 "
+	const withSASL = "listeners=PLAINTEXT://:9092,SASL_PLAINTEXT://:9093 sasl.enabled.mechanisms=PLAIN "
+	const withKerberos = "listeners=PLAINTEXT://:9092,SASL_PLAINTEXT://:9093,SASL_SSL://:9094 sasl.enabled.mechanisms=GSSAPI "
 	for settings, want := range map[string]string{
 		"":                              "PLAINTEXT",
 		"admin.listener=localhost:9680": "PLAINTEXT",
@@ -30,14 +31,16 @@ func TestEmbeddedIsEnabledOnlyWhereSafe(t *testing.T) {
 		"admin.listener=:9680":          "disabled",
 		"admin.listener=0.0.0.0:9680":   "disabled",
 		"admin.listener=kafka-1:9680":   "disabled",
-		"admin.listener=:9680 admin.credentials.file=scrapers":            "disabled",
-		"admin.listener=:9680 listeners=SSL://:9093":                      "disabled",
-		"admin.listener=:9680 console.enable=true":                        "PLAINTEXT",
-		withSASL + "admin.listener=:9680":                                 "SASL_PLAINTEXT",
-		withSASL + "admin.listener=:9680 console.listener.name=plaintext": "disabled",
-		"admin.listener=:9680 listeners=SASL_PLAINTEXT://127.0.0.1:9093":  "disabled",
-		"console.listener.name=other":                                     "error",
-		"console.client.config=/missing":                                  "error",
+		"admin.listener=:9680 admin.credentials.file=scrapers":                       "disabled",
+		"admin.listener=:9680 listeners=SSL://:9093":                                 "disabled",
+		"admin.listener=:9680 console.enable=true":                                   "PLAINTEXT",
+		withSASL + "admin.listener=:9680":                                            "SASL_PLAINTEXT",
+		withSASL + "admin.listener=:9680 console.listener.name=plaintext":            "disabled",
+		withSASL + "admin.listener=:9680 listeners=SASL_PLAINTEXT://127.0.0.1:9093":  "disabled",
+		withKerberos + "console.enable=true":                                         "disabled",
+		withKerberos + "listener.name.sasl_ssl.sasl.enabled.mechanisms=GSSAPI,PLAIN": "SASL_SSL",
+		"console.listener.name=other":                                                "error",
+		"console.client.config=/missing":                                             "error",
 	} {
 		static := make(config.Map)
 		for setting := range strings.FieldsSeq(settings) {

@@ -65,6 +65,7 @@ var adviceByKind = map[health.Kind]advice{
 	},
 	health.ClientLimit:    {check: "brokers", fix: "Change the application or the broker config, as the evidence says."},
 	health.OAuthKeysStale: {check: "brokers", fix: "Check the identity provider, and the brokers' route to sasl.oauthbearer.jwks.endpoint.url."},
+	health.KeytabUnusable: {check: "brokers", fix: "Restore the keytab, and let the broker's user read it. The broker needs no restart."},
 	health.InternalTopicMissing: {
 		check: "partitions", fix: "Remove the cause that the evidence names. The topic is created when a client retries.",
 	},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
+	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -148,6 +149,9 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 		p.notef("--secret-file has no effect, because the cluster has only one broker")
 	}
 	maps.Copy(static, p.opt.Overrides)
+	if err := p.addScriptSettings(static); err != nil {
+		return static, err
+	}
 	endpoints, err := config.ParseEndpoints(static)
 	switch {
 	case err != nil:
@@ -160,6 +164,16 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 		return static, err
 	}
 	return static, p.checkStartup(ctx, static, img)
+}
+
+// addScriptSettings adds the paths of the JAAS file and krb5.conf, which Kafka takes from KAFKA_OPTS instead of server.properties.
+func (p *Plan) addScriptSettings(static config.Map) error {
+	settings, err := kafkaenv.ScriptSettings(static, os.Environ())
+	for _, s := range settings {
+		static[s.Key] = s.Value
+		p.notef("setting %s=%s, as the variable %s does for Kafka", s.Key, s.Value, s.From)
+	}
+	return err
 }
 
 // addKafkaDefaults keeps Kafka's behavior where Jocko's default differs. A key goes only to the role that decides it,
