@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"regexp"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/kerberostest"
 )
 
 // TestSecurity runs the scripts that start a broker from the output of jocko security init.
@@ -26,6 +28,17 @@ func TestSecurity(t *testing.T) {
 					s.Fatalf("no match for %s", args[1])
 				}
 				s.Setenv(args[0], m[1])
+			},
+			// kerberos FILE adds GSSAPI to the configs in FILE, gives the user admin a ticket, and sets $KEYTAB to the broker's keytab.
+			"kerberos": func(s *testscript.TestScript, _ bool, args []string) {
+				service := kerberostest.NewService(t, "127.0.0.1")
+				added := config.FormatProperties(config.Map{
+					"sasl.enabled.mechanisms": "SCRAM-SHA-256,GSSAPI", "sasl.jaas.config": service.JAAS(), "sasl.kerberos.config.file": service.ConfigFile,
+				})
+				s.Check(os.WriteFile(s.MkAbs(args[0]), append([]byte(s.ReadFile(args[0])), added...), 0o600))
+				s.Setenv("KRB5_CONFIG", service.ConfigFile)
+				s.Setenv("KRB5CCNAME", service.WriteTicketCache(service.NewTicket("admin@"+kerberostest.Realm)))
+				s.Setenv("KEYTAB", service.Keytab)
 			},
 			// serve FILE starts a broker with the configs in FILE on a free port, and sets $ADDR.
 			"serve": func(s *testscript.TestScript, _ bool, args []string) {

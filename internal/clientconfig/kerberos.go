@@ -27,6 +27,9 @@ const (
 	kerberosPrefix      = "sasl.kerberos."
 )
 
+// javaOptionsVariable has the JVM options of Kafka's tools.
+const javaOptionsVariable = "KAFKA_OPTS"
+
 // defaultServiceName is the service name of nearly all Kafka clusters, and the default in librdkafka.
 const defaultServiceName = "kafka"
 
@@ -36,13 +39,13 @@ func impliesKerberos(p config.Map) bool {
 		jaas, _ := sasl.ParseJAAS(text) // newMechanism reports an error
 		return jaas.Module == sasl.Krb5LoginModule
 	}
-	return p[kerberosServiceName] != "" || p[KerberosKeytab] != ""
+	return p[kerberosServiceName] != "" || p[KerberosKeytab] != "" || config.JavaProperty(os.Getenv(javaOptionsVariable), config.JavaJAASFile) != ""
 }
 
 // newKerberosMechanism returns GSSAPI with a keytab or, if the properties name none, with the ticket cache of kinit. jaas is the
 // parsed sasl.jaas.config, or the zero value. As for Kafka's tools, the variable KAFKA_OPTS can name a JAAS file and krb5.conf.
 func newKerberosMechanism(p config.Map, jaas sasl.JAAS) (kgosasl.Mechanism, error) {
-	javaOptions := os.Getenv("KAFKA_OPTS")
+	javaOptions := os.Getenv(javaOptionsVariable)
 	keytab := strings.TrimSpace(p[KerberosKeytab])
 	if path := config.JavaProperty(javaOptions, config.JavaJAASFile); jaas.Module == "" && keytab == "" && path != "" {
 		var err error

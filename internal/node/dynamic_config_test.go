@@ -61,7 +61,8 @@ func expectedCode(k *config.Key, value string, kafka protocol.Error) protocol.Er
 		return protocol.ErrInvalidRequest // as at startup
 	case k == config.Providers.Key && value != "":
 		return protocol.ErrInvalidRequest // only the static config can declare one (decision 0060)
-	case k == config.SASLEnabledMechanisms.Key, k == config.SASLJAASConfig.Key:
+	case k == config.SASLEnabledMechanisms.Key, k == config.SASLJAASConfig.Key,
+		k == config.KerberosPrincipalRules.Key, k == config.KerberosServiceName.Key:
 		return protocol.ErrInvalidRequest // read only at startup
 	case k == config.SSLClientAuth.Key && value == "required",
 		(k.Name == "ssl.provider" || k.Name == "ssl.trustmanager.algorithm") && value == "x":

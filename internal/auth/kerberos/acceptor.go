@@ -90,7 +90,7 @@ func (a *Acceptor) reloadKeys() *keytab.Keytab {
 	a.keytabError = err
 	if err != nil {
 		if wasUsable {
-			a.options.Logger.Warn("Kerberos keytab is unusable; the previous keys remain in use", "error", err)
+			a.options.Logger.Warn("GSSAPI keytab is unusable; the previous keys remain in use", "error", err)
 		}
 		return a.keys
 	}
@@ -102,6 +102,6 @@ func (a *Acceptor) reloadKeys() *keytab.Keytab {
 }
 
 func (a *Acceptor) logKeys(keys *keytab.Keytab) {
-	a.options.Logger.Info("Kerberos keytab loaded", "path", a.options.Keytab, "principal", a.service.String(),
+	a.options.Logger.Info("GSSAPI keytab loaded", "path", a.options.Keytab, "principal", a.service.String(),
 		"key_versions", fmt.Sprint(listKeyVersions(keys)), "default_realm", a.DefaultRealm())
 }

@@ -143,22 +143,23 @@ func TestChecksEachPartOfALogin(t *testing.T) {
 			}
 		}, ""},
 
-		"expired":          {func(a *attempt) { shift(&a.ticket.EndTime, -6) }, "the ticket expired at"},
-		"not yet valid":    {func(a *attempt) { shift(&a.ticket.StartTime, 6) }, "the ticket is not valid until"},
-		"postdated":        {setFlag(flags.Invalid), "postdated"},
-		"anonymous":        {setFlag(anonymousFlag), "anonymous"},
-		"clock ahead":      {func(a *attempt) { shift(&a.authenticator.CTime, 6) }, "ahead of the broker's"},
-		"clock behind":     {func(a *attempt) { shift(&a.authenticator.CTime, -6) }, "behind the broker's"},
-		"other service":    {func(a *attempt) { a.ticket.ServiceKey.Name = "HTTP/broker.example.com" }, `for the service "HTTP/broker.example.com@`},
-		"other issuer":     {func(a *attempt) { a.changeRequest = func(r *messages.APReq) { r.Ticket.Realm = "EVIL" } }, `@EVIL", but this listener`},
-		"forged":           {func(a *attempt) { a.ticket.ServiceKey.Password = "guess" }, "no key in the keytab decrypts"},
-		"missing key type": {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.AES128_CTS_HMAC_SHA1_96 }, "no key of that type"},
-		"weak ticket":      {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.RC4_HMAC }, "rc4-hmac is weak"},
-		"weak session key": {func(a *attempt) { a.ticket.Key = rc4Key }, "session key is unusable"},
-		"weak subkey":      {func(a *attempt) { a.authenticator.SubKey = rc4Key }, "subkey is unusable"},
-		"claims a realm":   {func(a *attempt) { a.authenticator.CRealm = "ADMIN" }, `claims to be "alice@ADMIN"`},
-		"claims a name":    {func(a *attempt) { a.authenticator.CName = types.NewPrincipalName(1, "admin") }, `claims to be "admin@`},
-		"not for GSSAPI":   {func(a *attempt) { a.authenticator.Cksum = types.Checksum{} }, "no GSSAPI checksum"},
+		"expired":                {func(a *attempt) { shift(&a.ticket.EndTime, -6) }, "the ticket expired at"},
+		"not yet valid":          {func(a *attempt) { shift(&a.ticket.StartTime, 6) }, "the ticket is not valid until"},
+		"postdated":              {setFlag(flags.Invalid), "postdated"},
+		"anonymous":              {setFlag(anonymousFlag), "anonymous"},
+		"clock ahead":            {func(a *attempt) { shift(&a.authenticator.CTime, 6) }, "ahead of the broker's"},
+		"clock behind":           {func(a *attempt) { shift(&a.authenticator.CTime, -6) }, "behind the broker's"},
+		"clock centuries behind": {func(a *attempt) { a.authenticator.CTime = time.Date(1601, 1, 1, 0, 0, 0, 0, time.UTC) }, "behind the broker's"},
+		"other service":          {func(a *attempt) { a.ticket.ServiceKey.Name = "HTTP/broker.example.com" }, `for the service "HTTP/broker.example.com@`},
+		"other issuer":           {func(a *attempt) { a.changeRequest = func(r *messages.APReq) { r.Ticket.Realm = "EVIL" } }, `@EVIL", but this listener`},
+		"forged":                 {func(a *attempt) { a.ticket.ServiceKey.Password = "guess" }, "no key in the keytab decrypts"},
+		"missing key type":       {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.AES128_CTS_HMAC_SHA1_96 }, "no key of that type"},
+		"weak ticket":            {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.RC4_HMAC }, "rc4-hmac is weak"},
+		"weak session key":       {func(a *attempt) { a.ticket.Key = rc4Key }, "session key is unusable"},
+		"weak subkey":            {func(a *attempt) { a.authenticator.SubKey = rc4Key }, "subkey is unusable"},
+		"claims a realm":         {func(a *attempt) { a.authenticator.CRealm = "ADMIN" }, `claims to be "alice@ADMIN"`},
+		"claims a name":          {func(a *attempt) { a.authenticator.CName = types.NewPrincipalName(1, "admin") }, `claims to be "admin@`},
+		"not for GSSAPI":         {func(a *attempt) { a.authenticator.Cksum = types.Checksum{} }, "no GSSAPI checksum"},
 		"stolen ticket": {func(a *attempt) {
 			a.changeRequest = func(r *messages.APReq) { r.EncryptedAuthenticator.Cipher[0] ^= 1 }
 		}, "not encrypted with the ticket's session key"},
@@ -183,7 +184,8 @@ func TestChecksEachPartOfALogin(t *testing.T) {
 			b := newBroker(t)
 			a := b.newAttempt()
 			c.change(a)
-			if err := b.login(a); c.want != "" {
+			err := b.login(a)
+			if c.want != "" {
 				expectError(t, err, c.want)
 			} else if err != nil {
 				t.Error(err)

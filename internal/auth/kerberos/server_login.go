@@ -175,8 +175,8 @@ func (a *Acceptor) checkAuthenticator(authenticator *types.Authenticator, client
 	switch skew := authenticator.CTime.Sub(now); {
 	case skew > a.config.clockSkew:
 		return fmt.Errorf("the clock skew exceeds %s: the client's clock is %s ahead of the broker's", a.config.clockSkew, skew.Round(time.Second))
-	case -skew > a.config.clockSkew:
-		return fmt.Errorf("the clock skew exceeds %s: the client's clock is %s behind the broker's", a.config.clockSkew, -skew.Round(time.Second))
+	case skew < -a.config.clockSkew:
+		return fmt.Errorf("the clock skew exceeds %s: the client's clock is %s behind the broker's", a.config.clockSkew, skew.Abs().Round(time.Second))
 	}
 	return nil
 }

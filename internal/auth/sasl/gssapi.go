@@ -53,7 +53,7 @@ func newKerberosService(cfg config.Scoped, listener string, module map[string]st
 	// As in Kafka, the principal alone decides which tickets the listener accepts.
 	serviceName := cmp.Or(config.KerberosServiceName.In(cfg), module["serviceName"])
 	if service := acceptor.Service(); serviceName != "" && serviceName != service.Components[0] {
-		o.Logger.Warn("Kerberos service name differs from the broker's principal; clients must use the principal's name",
+		o.Logger.Warn("GSSAPI service name differs from the broker's principal; clients must use the principal's name",
 			"listener", listener, "service_name", serviceName, "principal", service.String())
 	}
 	return &kerberosService{acceptor, rules}, nil

@@ -80,7 +80,7 @@ func TestClusterWithTLSRejectsPlainHTTP(t *testing.T) {
 		{"console.behind.proxy=true", "http://10.0.0.1/", remote, "X-Forwarded-For", true},
 		{"listeners=SASL_PLAINTEXT://:9092", "http://10.0.0.1/", remote, "", true},
 	} {
-		static := config.Map{"listeners": "SASL_PLAINTEXT://:9092,SASL_SSL://:9093", "admin.listener": ":9680"}
+		static := config.Map{"listeners": "SASL_PLAINTEXT://:9092,SASL_SSL://:9093", "sasl.enabled.mechanisms": "PLAIN", "admin.listener": ":9680"}
 		key, value, _ := strings.Cut(c.setting, "=")
 		static[key] = value
 		s, err := NewEmbedded(config.NewBroker(static), EmbeddedOptions{
