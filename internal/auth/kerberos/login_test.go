@@ -237,8 +237,11 @@ func TestReplayIsRejectedUntilTheClockSkewRejectsIt(t *testing.T) {
 				expectError(t, err, "clock skew")
 			}
 			// Two logins in the same microsecond are not replays of each other.
-			if same := b.newAttempt(); b.login(same) != nil || b.login(same) != nil {
-				t.Fatal("an honest login failed")
+			honest := b.newAttempt()
+			for range 2 {
+				if err := b.login(honest); err != nil {
+					t.Fatal(err)
+				}
 			}
 			time.Sleep(time.Minute)
 		}
