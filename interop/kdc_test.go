@@ -16,17 +16,18 @@ import (
 )
 
 // The brokers are in homeRealm, whose KDC accepts the users of partnerRealm and guestRealm. The brokers' rules give no name to the
-// users of guestRealm.
+// users of guestRealm. partnerRealm trusts distantRealm, whose users thus reach the brokers through two trusts.
 const (
 	homeRealm    = kerberostest.Realm
 	partnerRealm = "PARTNER.COM"
 	guestRealm   = "GUEST.COM"
+	distantRealm = "DISTANT.PARTNER.COM"
 )
 
 // ticketLifetime is the lifetime of the tickets of addShortLivedUser.
 const ticketLifetime = 12 * time.Second
 
-// kdc is a KDC of MIT Kerberos on loopback, which serves the three realms.
+// kdc is a KDC of MIT Kerberos on loopback, which serves all of these realms.
 type kdc struct {
 	*daemon
 	t          *testing.T
@@ -41,9 +42,10 @@ func startKDC(t *testing.T) *kdc {
 	tier.RequirePrograms(t, "krb5kdc", "kdb5_util", "kadmin.local", "kinit", "kcat")
 	k := &kdc{t: t, dir: t.TempDir(), service: kerberostest.NewService(t, "localhost")}
 	addr := ports.FreeAddr(t)
-	realms := []string{homeRealm, partnerRealm, guestRealm}
+	realms := []string{homeRealm, partnerRealm, guestRealm, distantRealm}
 	text := "[libdefaults]\n default_realm = " + homeRealm + "\n dns_lookup_kdc = false\n" +
-		"[domain_realm]\n localhost = " + homeRealm + "\n[logging]\n kdc = STDERR\n[realms]\n"
+		"[domain_realm]\n localhost = " + homeRealm + "\n[logging]\n kdc = STDERR\n" +
+		"[capaths]\n " + distantRealm + " = {\n  " + homeRealm + " = " + partnerRealm + "\n }\n[realms]\n"
 	for _, realm := range realms {
 		text += fmt.Sprintf(" %s = {\n  kdc = %s\n  kdc_listen = %[2]s\n  kdc_tcp_listen = %[2]s\n  database_name = %[3]s\n"+
 			"  key_stash_file = %[3]s.stash\n  default_principal_flags = +preauth\n }\n", realm, addr, filepath.Join(k.dir, realm))
@@ -54,10 +56,9 @@ func startKDC(t *testing.T) *kdc {
 		output(t, k.command("kdb5_util", "-r", realm, "-P", "master", "create", "-s"), "")
 		args = append(args, "-r", realm)
 	}
-	for _, realm := range realms[1:] {
-		trust := "krbtgt/" + homeRealm + "@" + realm
-		k.administer(realm, "addprinc", "-pw", "trust", trust)
-		k.administer(homeRealm, "addprinc", "-pw", "trust", trust)
+	for trusted, trusting := range map[string]string{partnerRealm: homeRealm, guestRealm: homeRealm, distantRealm: partnerRealm} {
+		k.administer(trusted, "addprinc", "-pw", "trust", "krbtgt/"+trusting+"@"+trusted)
+		k.administer(trusting, "addprinc", "-pw", "trust", "krbtgt/"+trusting+"@"+trusted)
 	}
 	k.administer(homeRealm, "addprinc", "-pw", k.service.Key.Password, k.service.Key.Name)
 	if err := os.Remove(k.service.Keytab); err != nil {

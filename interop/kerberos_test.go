@@ -56,7 +56,7 @@ func startKerberosBroker(t *testing.T, kind brokers.Kind, k *kdc) *kerberosBroke
 			"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0",
 
 			"sasl.kerberos.service.name": "kafka", "connections.max.reauth.ms": "5000",
-			"sasl.kerberos.principal.to.local.rules": "RULE:[1:$1@$0](.*@PARTNER.COM)s/(.*)@.*/partner-$1//L," +
+			"sasl.kerberos.principal.to.local.rules": "RULE:[1:$1@$0](.*[@.]PARTNER.COM)s/(.*)@.*/partner-$1//L," +
 				"RULE:[2:$1-$2](app-.*)s/[.]/_/g,RULE:[1:$1@$0](unstripped@.*),DEFAULT",
 		},
 	}
@@ -122,6 +122,7 @@ func (b *kerberosBroker) testPrincipalRules(t *testing.T) {
 		{"Carol@" + homeRealm, "Carol"},
 		{"app/web.example.com@" + homeRealm, "app-web_example_com"},
 		{"Alice@" + partnerRealm, "partner-alice"},
+		{"bob@" + distantRealm, "partner-bob"},
 		{"alice/admin@" + partnerRealm, ""},
 		{"alice@" + guestRealm, ""},
 		{"unstripped@" + homeRealm, ""},
@@ -205,7 +206,7 @@ func (b *kerberosBroker) testCLI(t *testing.T) {
 	contains(t, output(t, b.jocko("topic", "list", "--command-config", b.writeProperties(u)), ""), "daves")
 
 	withJAASFile := b.jocko("topic", "list", "-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=GSSAPI")
-	withJAASFile.Env = append(withJAASFile.Env, "KRB5_CONFIG=/missing",
+	withJAASFile.Env = append(withJAASFile.Env, "KRB5_CONFIG=/dev/null",
 		"KAFKA_OPTS="+b.kdc.javaOption()+" -Djava.security.auth.login.config="+writeTemp(t, "KafkaClient {"+u.jaas()+"};"))
 	contains(t, output(t, withJAASFile, ""), "daves")
 

@@ -230,7 +230,7 @@ var hints = map[*kerr.Error]string{
 	kerr.NonEmptyGroup:                      "Stop the group's members first: `jocko group describe GROUP` lists them.",
 	kerr.GroupSubscribedToTopic:             "The group's members are still subscribed to that topic: stop them first.",
 	kerr.TransactionalIDNotFound:            "List transactional IDs with `jocko txn list`.",
-	kerr.SaslAuthenticationFailed:           "Check the user, password and mechanism: see `jocko help connection`. The broker's audit log has the reason.",
+	kerr.SaslAuthenticationFailed:           "Check the user, password and mechanism: see `jocko help connection`. The reason is in the audit log of the broker that rejected the login.",
 	kerr.UnsupportedSaslMechanism:           "The listener's sasl.enabled.mechanisms does not include it: choose another with --sasl-mechanism.",
 	kerr.IllegalSaslState:                   "The listener does not use SASL: connect without a user.",
 	kerr.SecurityDisabled:                   "Set authorizer.class.name on the brokers to use ACLs.",

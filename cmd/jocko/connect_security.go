@@ -236,9 +236,7 @@ func (s *securityFlags) applyKerberos(p config.Map) error {
 		return usagef("--sasl-keytab needs the Kerberos principal in --sasl-user")
 	}
 	p[clientconfig.SASLMechanism] = sasl.GSSAPI
-	if !strings.Contains(p[clientconfig.SASLJAASConfig], sasl.Krb5LoginModule) { // the flags replace a saved password
-		delete(p, clientconfig.SASLJAASConfig)
-	}
+	clientconfig.UseTicketCache(p) // instead of a saved password, or the JAAS file in KAFKA_OPTS; a keytab takes precedence
 	if s.keytab != "" {
 		p[clientconfig.KerberosKeytab] = s.keytab
 	}
@@ -338,12 +336,26 @@ func replaceSecretFile(path string, data []byte) error {
 func encodeClientProperties(p config.Map) (text []byte, err error) {
 	p = maps.Clone(p)
 	for name, path := range p {
-		isPath := strings.HasSuffix(name, ".location") || name == clientconfig.KerberosKeytab || name == clientconfig.KerberosConfigFile
-		if isPath && path != "" && !config.Reference.MatchString(path) {
-			if p[name], err = filepath.Abs(path); err != nil {
+		if strings.HasSuffix(name, ".location") || name == clientconfig.KerberosKeytab || name == clientconfig.KerberosConfigFile {
+			if p[name], err = makeAbsolute(path); err != nil {
 				return nil, err
 			}
 		}
 	}
+	// A keytab's name that has a type, as in FILE:/path, stays as it is.
+	if jaas, _ := sasl.ParseJAAS(p[clientconfig.SASLJAASConfig]); jaas.Options["keyTab"] != "" && !strings.Contains(jaas.Options["keyTab"], ":") {
+		if jaas.Options["keyTab"], err = makeAbsolute(jaas.Options["keyTab"]); err != nil {
+			return nil, err
+		}
+		p[clientconfig.SASLJAASConfig] = jaas.Format()
+	}
 	return config.FormatProperties(p), nil
+}
+
+// makeAbsolute returns the absolute form of a path, unless the path is empty or has a reference to a config provider.
+func makeAbsolute(path string) (string, error) {
+	if path == "" || config.Reference.MatchString(path) {
+		return path, nil
+	}
+	return filepath.Abs(path)
 }

@@ -3,7 +3,6 @@ package clientconfig
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -56,21 +55,18 @@ func newKerberosMechanism(p config.Map, jaas sasl.JAAS) (kgosasl.Mechanism, erro
 	if jaas.Module != "" && jaas.Module != sasl.Krb5LoginModule {
 		return nil, fmt.Errorf("%s: the login module for GSSAPI must be %s", SASLJAASConfig, sasl.Krb5LoginModule)
 	}
-	if !strings.EqualFold(jaas.Options["useKeyTab"], "false") {
-		keytab = cmp.Or(keytab, jaas.Options["keyTab"])
-	}
+	isEnabled := func(option string) bool { return strings.EqualFold(jaas.Options[option], "true") }
+	useKeytab := keytab != "" || isEnabled("useKeyTab") || jaas.Options["keyTab"] != "" && jaas.Options["useKeyTab"] == ""
 	options := kerberos.InitiatorOptions{
-		Keytab:      keytab,
-		Principal:   cmp.Or(strings.TrimSpace(p[KerberosPrincipal]), jaas.Options["principal"]),
-		TicketCache: jaas.Options["ticketCache"],
-		ServiceName: cmp.Or(strings.TrimSpace(p[kerberosServiceName]), jaas.Options["serviceName"], defaultServiceName),
-		ConfigFile:  cmp.Or(strings.TrimSpace(p[KerberosConfigFile]), config.JavaProperty(javaOptions, config.JavaKerberosConfigFile)),
+		UseKeytab:      useKeytab,
+		Keytab:         cmp.Or(keytab, jaas.Options["keyTab"]),
+		UseTicketCache: !useKeytab || keytab == "" && isEnabled("useTicketCache"),
+		Principal:      cmp.Or(strings.TrimSpace(p[KerberosPrincipal]), jaas.Options["principal"]),
+		TicketCache:    jaas.Options["ticketCache"],
+		ServiceName:    cmp.Or(strings.TrimSpace(p[kerberosServiceName]), jaas.Options["serviceName"], defaultServiceName),
+		ConfigFile:     cmp.Or(strings.TrimSpace(p[KerberosConfigFile]), config.JavaProperty(javaOptions, config.JavaKerberosConfigFile)),
 	}
-	needsKeytab := strings.EqualFold(jaas.Options["useKeyTab"], "true") && !strings.EqualFold(jaas.Options["useTicketCache"], "true")
-	switch {
-	case options.Keytab == "" && needsKeytab:
-		return nil, errors.New("the Krb5LoginModule has useKeyTab=true, but no option keyTab")
-	case options.Keytab != "" && options.Principal == "":
+	if !options.UseTicketCache && options.Principal == "" {
 		return nil, fmt.Errorf("GSSAPI with a keytab needs a principal: set %s, or the login module's option principal", KerberosPrincipal)
 	}
 	initiator, err := kerberos.NewInitiator(options)
@@ -78,6 +74,13 @@ func newKerberosMechanism(p config.Map, jaas sasl.JAAS) (kgosasl.Mechanism, erro
 		return nil, err
 	}
 	return kerberosMechanism{initiator}, nil
+}
+
+// UseTicketCache makes p log in with the ticket of kinit, unless p has other credentials for Kerberos.
+func UseTicketCache(p config.Map) {
+	if jaas, _ := sasl.ParseJAAS(p[SASLJAASConfig]); jaas.Module != sasl.Krb5LoginModule {
+		p[SASLJAASConfig] = sasl.Krb5LoginModule + " required useTicketCache=true;"
+	}
 }
 
 // readKerberosClientEntry returns the Krb5LoginModule in the KafkaClient entry of a JAAS file, or the zero value if there is none.

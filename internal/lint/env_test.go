@@ -13,13 +13,13 @@ import (
 // envBypassAllowed maps each import path or symbol that bypasses node.Env to the files or packages of internal/ that
 // may still use it. All other code must go through Env.
 var envBypassAllowed = map[string][]string{
-	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go", "internal/auth/sasl/passwords.go", "internal/auth/certs", "internal/auth/kerberos/initiator.go"},
+	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go", "internal/auth/sasl/passwords.go", "internal/auth/certs", "internal/auth/kerberos"},
 	"math/rand/v2.Uint64":    {"internal/commitlog"},
 	"math/rand":              {},
 	"net.Dial":               {},
 	"net.DialTimeout":        {},
 	"net.DialTCP":            {},
-	"net.Dialer":             {"internal/node/env.go"},
+	"net.Dialer":             {"internal/node/env.go", "internal/auth/kerberos/kdc_transport.go"},                            // a KDC is outside the cluster
 	"net.Listen":             {"internal/node/env.go", "internal/server/socket_linux.go", "internal/server/socket_other.go"}, // Env.Bind
 	"net.ListenTCP":          {},
 	"net.ListenConfig":       {},

@@ -12,10 +12,10 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 )
 
-// AcceptorOptions configures an Acceptor. Only ConfigFile is optional.
+// AcceptorOptions configures an Acceptor. Only Keytab and ConfigFile are optional.
 type AcceptorOptions struct {
 	Principal  string // the broker's own principal; without a realm, it is in the default realm
-	Keytab     string // path of the file with the principal's keys
+	Keytab     string // path of the file with the principal's keys; "" selects default_keytab_name of krb5.conf
 	ConfigFile string // path of krb5.conf; "" selects KRB5_CONFIG or DefaultConfigFile
 	Replays    *ReplayCache
 	Now        func() time.Time
@@ -38,7 +38,6 @@ const keytabCheckInterval = 10 * time.Second
 
 // NewAcceptor reads krb5.conf and the keytab. It fails if either is unreadable, or if the keytab has no usable key for the principal.
 func NewAcceptor(options AcceptorOptions) (_ *Acceptor, err error) {
-	options.Keytab = trimFilePrefix(options.Keytab)
 	a := &Acceptor{options: options}
 	if a.config, err = loadConfig(options.ConfigFile); err != nil {
 		return nil, err
@@ -46,7 +45,10 @@ func NewAcceptor(options AcceptorOptions) (_ *Acceptor, err error) {
 	if a.service, err = parsePrincipal(options.Principal, a.config.defaultRealm); err != nil {
 		return nil, err
 	}
-	if a.keys, err = readKeytab(options.Keytab, a.service, a.config); err != nil {
+	if a.options.Keytab, err = a.config.findKeytab(options.Keytab); err != nil {
+		return nil, err
+	}
+	if a.keys, err = readKeytab(a.options.Keytab, a.service, a.config); err != nil {
 		return nil, err
 	}
 	a.logKeys(a.keys)

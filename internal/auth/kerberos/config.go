@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,20 +26,24 @@ type krb5Config struct {
 	profile      profile
 	defaultRealm string // "" if the file sets none
 	clockSkew    time.Duration
-	// permitted lists the encryption types that keys and tickets may have, with the strongest first. It has weak types only if
-	// the file sets allow_weak_crypto.
+	// permitted lists the encryption types that keys and tickets may have, in the order of encryptionTypes. It has weak types
+	// only if the file sets allow_weak_crypto.
 	permitted []int32
 }
 
-// loadConfig reads krb5.conf from path or, if that is "", from the files in KRB5_CONFIG or from DefaultConfigFile. Only
-// DefaultConfigFile may be missing, in which case the defaults apply.
+// loadConfig reads krb5.conf from path or, if that is "", from the files in KRB5_CONFIG or from DefaultConfigFile. If
+// DefaultConfigFile is missing, the defaults apply. As in MIT Kerberos, only one of the files in KRB5_CONFIG must exist.
 func loadConfig(path string) (*krb5Config, error) {
 	paths := []string{path}
 	if path == "" {
-		paths = filepath.SplitList(os.Getenv("KRB5_CONFIG"))
-	}
-	if _, err := os.Stat(DefaultConfigFile); len(paths) == 0 && !errors.Is(err, fs.ErrNotExist) {
-		paths = []string{DefaultConfigFile}
+		listed := filepath.SplitList(os.Getenv("KRB5_CONFIG"))
+		paths = slices.DeleteFunc(slices.Clone(listed), isMissing)
+		switch {
+		case len(listed) > 0 && len(paths) == 0:
+			return nil, fmt.Errorf("the variable KRB5_CONFIG names no existing file: %s", os.Getenv("KRB5_CONFIG"))
+		case len(listed) == 0 && !isMissing(DefaultConfigFile):
+			paths = []string{DefaultConfigFile}
+		}
 	}
 	p := make(profile)
 	for _, path := range paths {
@@ -57,10 +62,33 @@ func loadConfig(path string) (*krb5Config, error) {
 		}
 		var err error
 		if c.clockSkew, err = time.ParseDuration(text); err != nil || c.clockSkew <= 0 {
-			return nil, fmt.Errorf("%s: clockskew is %s, but must be a positive number of seconds", paths[0], text)
+			return nil, fmt.Errorf("clockskew in krb5.conf is %s, but must be a positive number of seconds", text)
 		}
 	}
 	return c, nil
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// findKeytab returns the path of the keytab with the given name or, if that is "", of default_keytab_name.
+func (c *krb5Config) findKeytab(name string) (string, error) {
+	if name = cmp.Or(name, c.profile.first("libdefaults default_keytab_name")); name == "" {
+		return "", errors.New("the Krb5LoginModule has no option keyTab, and krb5.conf sets no default_keytab_name")
+	}
+	return trimFilePrefix(name), nil
+}
+
+// realmOfHost returns the realm of the most specific entry for a host in the section domain_realm, or "". As in MIT Kerberos and Java,
+// an entry without a leading dot also covers the hosts below it.
+func (c *krb5Config) realmOfHost(host string) string {
+	realm := c.profile.first("domain_realm " + host)
+	for _, domain, ok := strings.Cut(host, "."); ok && realm == ""; _, domain, ok = strings.Cut(domain, ".") {
+		realm = cmp.Or(c.profile.first("domain_realm ."+domain), c.profile.first("domain_realm "+domain))
+	}
+	return realm
 }
 
 // isEnabled returns a Boolean setting of the section libdefaults.
@@ -80,7 +108,7 @@ type encryptionType struct {
 	isWeak bool // deprecated by RFC 8429
 }
 
-// encryptionTypes has the most widely supported of the strong types first.
+// encryptionTypes is in the order in which a client requests the types from a KDC.
 var encryptionTypes = []encryptionType{
 	{etypeID.AES256_CTS_HMAC_SHA1_96, []string{"aes256-cts-hmac-sha1-96", "aes256-cts", "aes256-sha1", "aes-sha1", "aes"}, false},
 	{etypeID.AES256_CTS_HMAC_SHA384_192, []string{"aes256-cts-hmac-sha384-192", "aes256-sha2", "aes-sha2", "aes"}, false},

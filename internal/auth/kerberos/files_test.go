@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,7 +29,7 @@ func TestReadsTheConfigOfLinuxDistributions(t *testing.T) {
 	writeFile(t, filepath.Join(included, "crypto-policies"), "[libdefaults]\npermitted_enctypes = aes256-cts-hmac-sha384-192, camellia256-cts-cmac rc4\n")
 	writeFile(t, filepath.Join(included, "realm.conf"), "[libdefaults]\r\n default_realm = CORP.COM\r\n")
 	writeFile(t, filepath.Join(included, "a.conf.rpmsave"), "[libdefaults]\n default_realm = OLD.COM\n")
-	t.Setenv("KRB5_CONFIG", writeFile(t, filepath.Join(t.TempDir(), "krb5.conf"), `# A comment
+	t.Setenv("KRB5_CONFIG", "missing.conf"+string(filepath.ListSeparator)+writeFile(t, filepath.Join(t.TempDir(), "krb5.conf"), `# A comment
 includedir `+included+`
 [logging]
 [libdefaults]
@@ -50,20 +49,16 @@ includedir `+included+`
 	}
 	OTHER.COM =
 	{
-		kdc = kdc.other.com:88
+		kdc = kdc.other.com:88 spare # in another city
 	}*
 [domain_realm]
 	other.com = OTHER.COM
 `))
 	c := must(loadConfig(""))
-	library := c.forLibrary()
-	_, kdcs, _ := library.GetKDCs("OTHER.COM", true)
-	got := fmt.Sprint(c.defaultRealm, c.clockSkew, c.permitted, kdcs, library.ResolveRealm("kafka.other.com"))
-	if want := fmt.Sprint("CORP.COM", 2*time.Minute, []int{20}, map[int]string{1: "kdc.other.com:88"}, "OTHER.COM"); got != want {
+	kdcs := func(realm string) []string { return must((&kdcTransport{config: c}).findKDCs(t.Context(), realm)) }
+	got := fmt.Sprintln(c.defaultRealm, c.clockSkew, c.permitted, kdcs("CORP.COM"), kdcs("OTHER.COM"), c.realmOfHost("a.kafka.other.com"))
+	if want := "CORP.COM 2m0s [20] [kdc1.corp.com:88 [::1]:750] [kdc.other.com:88 spare:88] OTHER.COM\n"; got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-	if _, kdcs, _ := library.GetKDCs("CORP.COM", true); len(kdcs) != 2 || !slices.Contains([]string{kdcs[1], kdcs[2]}, "kdc1.corp.com:88") {
-		t.Errorf("the KDCs are %v", kdcs)
 	}
 }
 
@@ -101,8 +96,8 @@ func TestErrorsOfTruncatedFilesHaveNoKeys(t *testing.T) {
 	s := kerberostest.NewService(t, "a")
 	cache := s.WriteTicketCache(s.NewTicket(alice))
 	for path, options := range map[string]InitiatorOptions{
-		s.Keytab: {Keytab: s.Keytab, Principal: "kafka/a", ConfigFile: s.ConfigFile},
-		cache:    {TicketCache: cache, ConfigFile: s.ConfigFile},
+		s.Keytab: {UseKeytab: true, Keytab: s.Keytab, Principal: "kafka/a", ConfigFile: s.ConfigFile},
+		cache:    {UseTicketCache: true, TicketCache: cache, ConfigFile: s.ConfigFile},
 	} {
 		whole := must(os.ReadFile(path))
 		for size := range len(whole) {
@@ -125,9 +120,23 @@ func TestUnusableTicketCaches(t *testing.T) {
 		"have expired: run kinit":                       {TicketCache: s.WriteTicketCache(expired)},
 		"belongs to alice@EXAMPLE.COM, and not to bob@": {TicketCache: s.WriteTicketCache(s.NewTicket(alice)), Principal: "bob"},
 	} {
-		options.ConfigFile = s.ConfigFile
+		options.UseTicketCache, options.ConfigFile = true, s.ConfigFile
 		_, err := NewInitiator(options)
 		expectError(t, err, want)
+	}
+}
+
+func TestKeytabIsTheFallbackForTheTicketCache(t *testing.T) {
+	s := kerberostest.NewService(t, "a")
+	writeFile(t, s.ConfigFile, "[libdefaults]\ndefault_keytab_name = FILE:"+s.Keytab)
+	const principal = "kafka/a@" + kerberostest.Realm
+	for cache, wantKeytab := range map[string]bool{
+		s.WriteTicketCache(s.NewTicket(principal)): false, s.WriteTicketCache(s.NewTicket(alice)): true, "missing": true,
+	} {
+		f, err := readClientFiles(InitiatorOptions{UseTicketCache: true, TicketCache: cache, UseKeytab: true, Principal: principal, ConfigFile: s.ConfigFile})
+		if err != nil || (f.keys != nil) != wantKeytab || f.client.String() != principal {
+			t.Errorf("with the cache %s, the client is %s and has the keys %v: %v", cache, f.client, f.keys != nil, err)
+		}
 	}
 }
 
@@ -135,7 +144,7 @@ func TestInitiatorKeepsItsTicketWhileNoNewOneIsAvailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
 		cache := b.WriteTicketCache(b.NewTicket(alice))
-		initiator := must(NewInitiator(InitiatorOptions{TicketCache: cache, ServiceName: "kafka", ConfigFile: b.ConfigFile}))
+		initiator := must(NewInitiator(InitiatorOptions{UseTicketCache: true, TicketCache: cache, ServiceName: "kafka", ConfigFile: b.ConfigFile}))
 		login := func() error {
 			_, token, err := initiator.Begin(t.Context(), "broker.example.com")
 			if err == nil {

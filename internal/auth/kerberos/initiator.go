@@ -9,19 +9,19 @@ import (
 	"time"
 
 	"github.com/jcmturner/gokrb5/v8/gssapi"
-	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 	"golang.org/x/sync/singleflight"
 )
 
-// InitiatorOptions configures an Initiator.
+// InitiatorOptions configures an Initiator. At least one of UseTicketCache and UseKeytab must be set. With both, the keytab is used
+// only while the ticket cache is unusable, as in Java.
 type InitiatorOptions struct {
-	// Keytab is the path of the file with the keys of Principal. If it is "", the credentials come from a ticket cache.
-	Keytab string
-	// Principal is the client's principal. With a ticket cache it is optional, and must be the owner of the cache.
-	Principal string
-	// TicketCache is the name of a file that kinit wrote. "" selects KRB5CCNAME, or else the user's default cache.
-	TicketCache string
+	UseTicketCache bool
+	TicketCache    string // the name of a file that kinit wrote; "" selects KRB5CCNAME, or else the user's default cache
+	UseKeytab      bool
+	Keytab         string // path of the file with the principal's keys; "" selects default_keytab_name of krb5.conf
+	// Principal is the client's principal. With only a ticket cache it is optional, and must be the owner of the cache.
+	Principal   string
 	ServiceName string // the first component of the brokers' principals, such as "kafka"
 	ConfigFile  string // path of krb5.conf; "" selects KRB5_CONFIG or DefaultConfigFile
 }
@@ -56,7 +56,7 @@ const (
 
 // NewInitiator checks that the files exist and have credentials. It does not contact the KDC.
 func NewInitiator(options InitiatorOptions) (*Initiator, error) {
-	if _, err := loadLogin(options); err != nil {
+	if _, err := readClientFiles(options); err != nil {
 		return nil, err
 	}
 	return &Initiator{options: options, tickets: make(map[string]ticketRequest)}, nil
@@ -69,8 +69,10 @@ type ClientLogin struct{ context securityContext }
 // request or is unreachable. An Initiator returns the same error until failureBackoff has passed.
 type TicketError struct{ error }
 
-// Begin starts a login to the broker on a host, and returns the client's first message. It fails with a TicketError or, if the
-// request to the KDC is still in progress, with another error. A later call then uses the result of that request.
+// ErrKDCPending reports that a request to the KDC is still in progress. A later login uses the result of that request.
+var ErrKDCPending = errors.New("no Kerberos KDC has responded yet: check the KDCs in krb5.conf")
+
+// Begin starts a login to the broker on a host, and returns the client's first message. It fails with a TicketError or ErrKDCPending.
 func (i *Initiator) Begin(ctx context.Context, host string) (*ClientLogin, []byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, kdcWait)
 	defer cancel()
@@ -84,7 +86,7 @@ func (i *Initiator) Begin(ctx context.Context, host string) (*ClientLogin, []byt
 	case last.ticket.isValid():
 		return beginLogin(last.ticket)
 	case isPending:
-		return nil, nil, errors.New("the Kerberos KDC has not responded yet: check the KDCs in krb5.conf")
+		return nil, nil, ErrKDCPending
 	case last.err != nil:
 		return nil, nil, TicketError{last.err}
 	}
@@ -103,7 +105,7 @@ func (i *Initiator) refreshTicket(host string) {
 	if time.Now().Before(last.repeatAt) {
 		return
 	}
-	ticket, err := requestServiceTicket(i.options, host)
+	ticket, err := getServiceTicket(i.options, host)
 	outcome := ticketRequest{ticket: ticket, repeatAt: time.Now().Add(min(ticketReuse, time.Until(ticket.expiry)/2))}
 	if err != nil {
 		outcome = ticketRequest{ticket: last.ticket, err: err, repeatAt: time.Now().Add(failureBackoff)}
@@ -124,11 +126,7 @@ func beginLogin(ticket credential) (_ *ClientLogin, token []byte, err error) {
 	authenticator.Cksum = encodeContextFlags(gssapi.ContextFlagInteg | gssapi.ContextFlagConf)
 	authenticator.SubKey = types.EncryptionKey{KeyType: ticket.sessionKey.KeyType, KeyValue: make([]byte, len(ticket.sessionKey.KeyValue))}
 	rand.Read(authenticator.SubKey.KeyValue)
-	request, err := messages.NewAPReq(ticket.ticket, ticket.sessionKey, authenticator)
-	if err != nil {
-		return nil, nil, err
-	}
-	message, err := request.Marshal()
+	message, err := ticket.encodeAPReq(authenticator)
 	if err != nil {
 		return nil, nil, err
 	}

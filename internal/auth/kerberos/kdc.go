@@ -1,256 +1,250 @@
 package kerberos
 
 import (
-	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/jcmturner/gokrb5/v8/client"
-	"github.com/jcmturner/gokrb5/v8/config"
+	"github.com/jcmturner/gokrb5/v8/crypto"
+	"github.com/jcmturner/gokrb5/v8/iana"
+	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
+	"github.com/jcmturner/gokrb5/v8/iana/flags"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
+	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/iana/nametype"
+	"github.com/jcmturner/gokrb5/v8/iana/patype"
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 )
 
-// credential is a ticket, together with what its owner needs in order to use it.
-type credential struct {
-	client, service Principal
-	ticket          messages.Ticket
-	sessionKey      types.EncryptionKey
-	expiry          time.Time
-}
-
-func (c credential) isValid() bool { return time.Now().Before(c.expiry) }
-
-func newCredential(owner Principal, reply *messages.KDCRepFields) credential {
-	return credential{
-		client: owner, service: Principal{reply.Ticket.SName.NameString, reply.Ticket.Realm},
-		ticket: reply.Ticket, sessionKey: reply.DecryptedEncPart.Key, expiry: reply.DecryptedEncPart.EndTime,
-	}
-}
-
-// ticketGrantingService returns the principal for which the realm issuer issues the tickets that are presented to the KDC of realm.
-func ticketGrantingService(realm, issuer string) Principal {
-	return Principal{[]string{"krbtgt", realm}, issuer}
-}
-
-// login is the current contents of a client's files.
-type login struct {
-	config *krb5Config
+// kdcClient requests tickets for one principal. It is not safe for concurrent use.
+type kdcClient struct {
+	kdcTransport
 	client Principal
-	keys   *keytab.Keytab // empty with a ticket cache
-	cache  *ticketCache   // nil with a keytab
 }
 
-func loadLogin(options InitiatorOptions) (l login, err error) {
-	if l.config, err = loadConfig(options.ConfigFile); err != nil {
-		return l, err
-	}
-	if options.Keytab != "" {
-		if l.client, err = parsePrincipal(options.Principal, l.config.defaultRealm); err != nil {
-			return l, err
-		}
-		l.keys, err = readKeytab(trimFilePrefix(options.Keytab), l.client, l.config)
-		return l, err
-	}
-	if l.cache, err = readTicketCache(options.TicketCache, l.config); err != nil {
-		return l, err
-	}
-	l.client, l.keys = l.cache.owner, keytab.New()
-	if wanted, _ := parsePrincipal(options.Principal, l.client.Realm); options.Principal != "" && !wanted.equalFold(l.client) {
-		return l, fmt.Errorf("the ticket cache %s belongs to %s, and not to %s: run kinit %[3]s", l.cache.path, l.client, wanted)
-	}
-	return l, nil
-}
+// requestedLifetime is the default of kinit. A KDC shortens it to its own limit.
+const requestedLifetime = 24 * time.Hour
 
-// requestServiceTicket returns a ticket for the broker on a host, from the ticket cache or else from the KDC. The library gives up
-// on each KDC after five seconds.
-func requestServiceTicket(options InitiatorOptions, host string) (_ credential, err error) {
-	defer recoverFromMalformed("the response of the Kerberos KDC", &err)
-	l, err := loadLogin(options)
-	if err != nil {
-		return credential{}, err
-	}
-	cfg := l.config.forLibrary()
-	serviceOn := func(host string) Principal {
-		return Principal{[]string{options.ServiceName, host}, cmp.Or(cfg.ResolveRealm(host), l.config.defaultRealm, l.client.Realm)}
-	}
-	service := serviceOn(host)
-	ticket, isCached := l.cache.find(service)
-	if !isCached {
-		service = serviceOn(qualifyHost(host))
-		if ticket, err = l.requestTicket(cfg, service); err != nil {
-			return credential{}, err
-		}
-	}
-	if err := l.config.checkSessionKeyType(ticket.sessionKey.KeyType); err != nil {
-		return credential{}, fmt.Errorf("the Kerberos ticket for %s is unusable: %w", service, err)
-	}
-	return ticket, nil
-}
+var errWrongKey = errors.New("the key in the keytab differs from the key that the KDC has: install the principal's current keytab")
 
-// qualifyHost returns the host name in a broker's principal. As in Kafka's Java client, DNS supplies the name for an IP address,
-// and the domain for a name without one.
-func qualifyHost(host string) string {
-	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	_, err := netip.ParseAddr(host)
-	isAddress := err == nil
-	if !isAddress && strings.Contains(host, ".") {
-		return host
+// requestTGT logs in with a result of readKeytab, and returns a ticket-granting ticket (TGT) for the client's own realm (RFC 4120,
+// section 3.1). Key versions are ignored, as in kinit and Java, because keytabs for Active Directory often have a wrong version.
+func (c *kdcClient) requestTGT(ctx context.Context, keys *keytab.Keytab) (credential, error) {
+	newestKeys := make(map[int32]types.EncryptionKey) // by encryption type
+	for _, entry := range slices.Backward(keys.Entries) {
+		newestKeys[entry.Key.KeyType] = entry.Key
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	addresses, err := net.DefaultResolver.LookupHost(ctx, host)
-	if err != nil {
-		return host
-	}
-	names, _ := net.DefaultResolver.LookupAddr(ctx, addresses[0])
-	if len(names) == 0 {
-		return host
-	}
-	name := strings.ToLower(strings.TrimSuffix(names[0], "."))
-	if isAddress || strings.HasPrefix(name, host+".") {
-		return name
-	}
-	return host
-}
-
-// requestTicket gets a ticket-granting ticket (TGT), exchanges it for one of the service's realm if that is another realm, and
-// exchanges the result for a ticket for the service.
-//
-// The library's own Login and GetServiceTicket would keep a goroutine for renewals, and would not read a renewed keytab.
-func (l *login) requestTicket(cfg *config.Config, service Principal) (credential, error) {
-	// Active Directory does not support the library's negotiation of FAST (RFC 6113).
-	kdc := client.NewWithKeytab(strings.Join(l.client.Components, "/"), l.client.Realm, acceptAnyKeyVersion(l.keys), cfg,
-		client.DisablePAFXFAST(true))
-	defer kdc.Destroy()
-	ticket, err := l.getTGT(kdc)
-	if err != nil {
-		return credential{}, err
-	}
-	path := []Principal{service}
-	if service.Realm != l.client.Realm {
-		path = []Principal{ticketGrantingService(service.Realm, l.client.Realm), service}
-	}
-	for _, next := range path {
-		_, reply, err := kdc.TGSREQGenerateAndExchange(next.nameWithoutRealm(), next.Realm, ticket.ticket, ticket.sessionKey, false)
-		if err != nil {
-			return credential{}, fmt.Errorf("requesting a Kerberos ticket for %s: %w", next, shortenLibraryError(err))
-		}
-		ticket = newCredential(l.client, &reply.KDCRepFields)
-	}
-	return ticket, nil
-}
-
-// getTGT returns a TGT for the client's own realm, from the ticket cache or with the keytab.
-func (l *login) getTGT(kdc *client.Client) (credential, error) {
-	if l.cache != nil {
-		tgt, ok := l.cache.find(ticketGrantingService(l.client.Realm, l.client.Realm))
-		if !ok {
-			return tgt, fmt.Errorf("the ticket cache %s has no valid ticket-granting ticket: run kinit", l.cache.path)
-		}
-		return tgt, nil
-	}
-	request, err := messages.NewASReqForTGT(l.client.Realm, kdc.Config, l.client.nameWithoutRealm())
-	if err != nil {
-		return credential{}, err
-	}
-	// The KDC encrypts its reply with the first of these types for which the client has a key, so the keytab's types come first. The
-	// KDC may need one of the other types for the session key.
+	// The KDC encrypts its reply with the first of the requested types for which the client has a key, so the keytab's types come
+	// first. The KDC may need one of the other types for the session key.
 	var inKeytab, others []int32
-	for _, id := range l.config.permitted {
-		if _, _, err := kdc.Credentials.Keytab().GetEncryptionKey(l.client.nameWithoutRealm(), l.client.Realm, 0, id); err == nil {
+	for _, id := range c.config.permitted {
+		if _, ok := newestKeys[id]; ok {
 			inKeytab = append(inKeytab, id)
 		} else {
 			others = append(others, id)
 		}
 	}
-	request.ReqBody.EType = append(inKeytab, others...)
-	reply, err := kdc.ASExchange(l.client.Realm, request, 0)
+	request := messages.ASReq{KDCReqFields: newKDCRequest(msgtype.KRB_AS_REQ, ticketGrantingService(c.client.Realm, c.client.Realm))}
+	request.ReqBody.CName, request.ReqBody.EType = c.client.nameWithoutRealm(), append(inKeytab, others...)
+
+	var reply messages.ASRep
+	err := c.exchange(ctx, c.client.Realm, &request, &reply)
+	if rejection, ok := errors.AsType[kdcError](err); ok && rejection.code == errorcode.KDC_ERR_PREAUTH_REQUIRED {
+		if request.PAData, err = encryptTimestamp(rejection.details, newestKeys); err != nil {
+			return credential{}, err
+		}
+		err = c.exchange(ctx, c.client.Realm, &request, &reply)
+	}
 	if err != nil {
-		return credential{}, fmt.Errorf("logging in to Kerberos as %s: %w", l.client, shortenLibraryError(err))
+		return credential{}, err
 	}
-	return newCredential(l.client, &reply.KDCRepFields), nil
+	key, ok := newestKeys[reply.EncPart.EType]
+	if !ok {
+		return credential{}, newMissingKeyError(reply.EncPart.EType)
+	}
+	tgt, ok := openReply(&reply.KDCRepFields, request.ReqBody.Nonce, key, keyusage.AS_REP_ENCPART)
+	if !ok {
+		return credential{}, errWrongKey
+	}
+	return tgt, nil
 }
 
-// maxKeyVersion exceeds the key version of any real account, which rises by one with each change of the key.
-const maxKeyVersion = 1000
-
-// acceptAnyKeyVersion returns a keytab that has the newest of the keys under every key version. The library demands that the
-// version in a keytab is the KDC's version. kinit and Java do not, so keytabs for Active Directory often have a wrong version.
-func acceptAnyKeyVersion(keys *keytab.Keytab) *keytab.Keytab {
-	result := keytab.New()
-	for _, entry := range keys.Entries {
-		if entry.KVNO != keys.Entries[0].KVNO {
-			break
-		}
-		result.Entries = append(result.Entries, entry)
-		for version := range uint32(maxKeyVersion) {
-			entry.KVNO = version
-			result.Entries = append(result.Entries, entry)
-		}
-	}
-	return result
+func newMissingKeyError(id int32) error {
+	t, _ := findEncryptionType(id)
+	return fmt.Errorf("the KDC uses the encryption type %s for this principal, but the keytab has no usable key of that type", t.names[0])
 }
 
-// forLibrary returns the settings that the library needs to find KDCs and to request tickets.
-func (c *krb5Config) forLibrary() *config.Config {
-	cfg := config.New()
-	cfg.LibDefaults.Clockskew = c.clockSkew
-	cfg.LibDefaults.DNSLookupKDC = c.isEnabled("dns_lookup_kdc", true)
-	cfg.LibDefaults.DefaultTGSEnctypeIDs = slices.DeleteFunc(slices.Clone(c.permitted), isWeak)
-	// Every KDC must accept TCP (RFC 4120, section 7.2.2), while each request over a blocked UDP port would take five seconds.
-	const onlyTCP = 1
-	cfg.LibDefaults.UDPPreferenceLimit = onlyTCP
-	if limit, err := strconv.Atoi(c.profile.first("libdefaults udp_preference_limit")); err == nil {
-		cfg.LibDefaults.UDPPreferenceLimit = limit
-	}
-	for key, values := range c.profile {
-		switch path := strings.Fields(key); {
-		case len(path) == 2 && path[0] == "domain_realm":
-			// As in MIT Kerberos and Java, a name without a leading dot also covers the hosts below it.
-			domain := strings.ToLower(path[1])
-			cfg.DomainRealm[domain] = values[0]
-			cfg.DomainRealm["."+domain] = cmp.Or(c.profile.first("domain_realm ."+path[1]), values[0])
-		case len(path) == 3 && path[0] == "realms" && path[2] == "kdc":
-			realm := config.Realm{Realm: path[1]}
-			for _, address := range values {
-				realm.KDC = append(realm.KDC, addKDCPort(address))
-			}
-			cfg.Realms = append(cfg.Realms, realm)
+// encryptTimestamp returns the proof of the client's key that a KDC demands before it issues a TGT (RFC 4120, section 5.2.7.2).
+// demand is the data of the KDC's error, which lists the encryption types of the client's keys.
+func encryptTimestamp(demand []byte, keys map[int32]types.EncryptionKey) (types.PADataSequence, error) {
+	var methods types.PADataSequence
+	var offered types.ETypeInfo2
+	if methods.Unmarshal(demand) == nil {
+		if i := slices.IndexFunc(methods, func(m types.PAData) bool { return m.PADataType == patype.PA_ETYPE_INFO2 }); i >= 0 {
+			offered, _ = methods[i].GetETypeInfo2()
 		}
 	}
-	return cfg
+	if len(offered) == 0 {
+		return nil, errors.New("the KDC demands a kind of preauthentication that is not supported: use kinit instead of a keytab")
+	}
+	i := slices.IndexFunc(offered, func(o types.ETypeInfo2Entry) bool { return len(keys[o.EType].KeyValue) > 0 })
+	if i < 0 {
+		return nil, newMissingKeyError(offered[0].EType)
+	}
+	timestamp, err := types.GetPAEncTSEncAsnMarshalled()
+	if err != nil {
+		return nil, err
+	}
+	encrypted, err := crypto.GetEncryptedData(timestamp, keys[offered[i].EType], keyusage.AS_REQ_PA_ENC_TIMESTAMP, 0)
+	if err != nil {
+		return nil, err
+	}
+	proof, err := encrypted.Marshal()
+	return types.PADataSequence{{PADataType: patype.PA_ENC_TIMESTAMP, PADataValue: proof}}, err
 }
 
-// addKDCPort returns the address of a KDC as host:port.
-func addKDCPort(address string) string {
-	if _, _, err := net.SplitHostPort(address); err == nil {
-		return address
+// maxRealms limits the realms on the way to a service, which ends a loop of referrals.
+const maxRealms = 10
+
+// requestServiceTicket exchanges a TGT for a ticket for a service. It first gets a TGT for the service's realm, through as many
+// trusts as necessary. If the KDC of that realm refers the client to yet another realm (RFC 6806), the request follows it.
+func (c *kdcClient) requestServiceTicket(ctx context.Context, tgt credential, service Principal) (credential, error) {
+	hasReachedRealm := false
+	for range maxRealms {
+		realm := tgt.service.Components[1]
+		hasReachedRealm = hasReachedRealm || realm == service.Realm
+		wanted := ticketGrantingService(service.Realm, realm)
+		if hasReachedRealm {
+			wanted = Principal{service.Components, realm}
+		}
+		ticket, err := c.requestWithTGT(ctx, tgt, wanted)
+		if err != nil {
+			return credential{}, fmt.Errorf("requesting a Kerberos ticket for %s: %w", wanted, err)
+		}
+		if !ticket.service.isTicketGrantingService() {
+			return ticket, nil
+		}
+		tgt = ticket
 	}
-	return net.JoinHostPort(strings.Trim(address, "[]"), "88")
+	return credential{}, fmt.Errorf("requesting a Kerberos ticket for %s: the KDCs refer to each other in a loop", service)
 }
 
-// shortenLibraryError removes the library's chain of categories from an error, and keeps the innermost cause.
-func shortenLibraryError(err error) error {
-	text := err.Error()
-	_, fromKDC, isFromKDC := strings.Cut(text, "KRB Error: ")
-	switch {
-	case strings.Contains(text, "matching key not found"):
-		return errors.New("the keytab has no key of the encryption type that the KDC uses for this principal")
-	case strings.Contains(text, "KDC_ERR_PREAUTH_FAILED"), strings.Contains(text, "error decrypting AS_REP"):
-		return errors.New("the key in the keytab differs from the key that the KDC has: export the keytab again")
-	case isFromKDC:
-		return errors.New("the KDC responded with the error " + fromKDC)
+// requestWithTGT sends one request to the KDC of the service's realm (RFC 4120, section 3.3). The KDC may respond with a TGT for
+// another realm instead.
+func (c *kdcClient) requestWithTGT(ctx context.Context, tgt credential, service Principal) (credential, error) {
+	request := messages.TGSReq{KDCReqFields: newKDCRequest(msgtype.KRB_TGS_REQ, service)}
+	request.ReqBody.EType = slices.DeleteFunc(slices.Clone(c.config.permitted), isWeak)
+	types.SetFlag(&request.ReqBody.KDCOptions, flags.Canonicalize) // which permits referrals
+	proof, err := signRequest(&request.ReqBody, tgt)
+	if err != nil {
+		return credential{}, err
 	}
-	categories := regexp.MustCompile(`\[Root cause: \w+\] |\w+_Error: |(AS|TGS) Exchange Error: `)
-	return errors.New(categories.ReplaceAllString(text, ""))
+	request.PAData = types.PADataSequence{{PADataType: patype.PA_TGS_REQ, PADataValue: proof}}
+	var reply messages.TGSRep
+	if err := c.exchange(ctx, service.Realm, &request, &reply); err != nil {
+		return credential{}, err
+	}
+	ticket, ok := openReply(&reply.KDCRepFields, request.ReqBody.Nonce, tgt.sessionKey, keyusage.TGS_REP_ENCPART_SESSION_KEY)
+	if !ok {
+		return credential{}, errors.New("the KDC's reply does not belong to the request")
+	}
+	return ticket, nil
+}
+
+// signRequest returns an AP-REQ with a TGT, whose authenticator has the checksum of a request's body.
+func signRequest(body *messages.KDCReqBody, tgt credential) ([]byte, error) {
+	encoded, err := body.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	algorithm, err := crypto.GetEtype(tgt.sessionKey.KeyType)
+	if err != nil {
+		return nil, err
+	}
+	checksum, err := algorithm.GetChecksumHash(tgt.sessionKey.KeyValue, encoded, keyusage.TGS_REQ_PA_TGS_REQ_AP_REQ_AUTHENTICATOR_CHKSUM)
+	if err != nil {
+		return nil, err
+	}
+	authenticator, err := types.NewAuthenticator(tgt.client.Realm, tgt.client.nameWithoutRealm())
+	if err != nil {
+		return nil, err
+	}
+	authenticator.Cksum = types.Checksum{CksumType: algorithm.GetHashID(), Checksum: checksum}
+	return tgt.encodeAPReq(authenticator)
+}
+
+func newKDCRequest(messageType int, service Principal) messages.KDCReqFields {
+	var nonce [4]byte
+	rand.Read(nonce[:])
+	name := types.PrincipalName{NameType: nametype.KRB_NT_SRV_HST, NameString: service.Components} // MIT's KDC refers only for this type
+	if service.isTicketGrantingService() {
+		name.NameType = nametype.KRB_NT_SRV_INST
+	}
+	return messages.KDCReqFields{PVNO: iana.PVNO, MsgType: messageType, ReqBody: messages.KDCReqBody{
+		KDCOptions: types.NewKrbFlags(), Realm: service.Realm, SName: name,
+		Till:  time.Now().UTC().Add(requestedLifetime),
+		Nonce: int(binary.BigEndian.Uint32(nonce[:]) >> 1), // some KDCs read it as a signed number
+	}}
+}
+
+// exchange sends a request to a KDC of a realm, and decodes the reply. If the KDC rejects the request, the error is a kdcError.
+func (c *kdcClient) exchange(ctx context.Context, realm string, request interface{ Marshal() ([]byte, error) },
+	reply interface{ Unmarshal([]byte) error },
+) error {
+	encoded, err := request.Marshal()
+	if err != nil {
+		return err
+	}
+	if encoded, err = c.send(ctx, realm, encoded); err != nil {
+		return err
+	}
+	if rejection := new(messages.KRBError); rejection.Unmarshal(encoded) == nil {
+		return kdcError{code: rejection.ErrorCode, details: rejection.EData}
+	}
+	if reply.Unmarshal(encoded) != nil {
+		return errors.New("the KDC's reply is malformed")
+	}
+	return nil
+}
+
+// openReply returns the ticket in a KDC's reply. ok is false unless the reply is encrypted with the key and has the request's nonce,
+// which together prove that the reply comes from the KDC.
+func openReply(reply *messages.KDCRepFields, nonce int, key types.EncryptionKey, usage uint32) (_ credential, ok bool) {
+	var part messages.EncKDCRepPart
+	decrypted, err := crypto.DecryptEncPart(reply.EncPart, key, usage)
+	if err != nil || part.Unmarshal(decrypted) != nil || part.Nonce != nonce {
+		return credential{}, false
+	}
+	return credential{
+		// The KDC may spell the client's name differently, and an authenticator must have the ticket's spelling.
+		client: Principal{reply.CName.NameString, reply.CRealm}, service: Principal{part.SName.NameString, part.SRealm},
+		ticket: reply.Ticket, sessionKey: part.Key, expiry: part.EndTime,
+	}, true
+}
+
+// kdcError is a KDC's rejection of a request.
+type kdcError struct {
+	code    int32
+	details []byte // the field e-data
+}
+
+func (e kdcError) Error() string {
+	switch e.code {
+	case errorcode.KDC_ERR_PREAUTH_FAILED:
+		return errWrongKey.Error()
+	case errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN:
+		return "the KDC does not know this principal"
+	case errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN:
+		return "the KDC does not know this principal: check the broker's host name, sasl.kerberos.service.name, and the section " +
+			"[domain_realm] of krb5.conf"
+	case errorcode.KRB_AP_ERR_SKEW:
+		return "the clocks of this host and of the KDC differ too much"
+	}
+	return "the KDC responded with the error " + errorcode.Lookup(e.code)
 }

@@ -1,5 +1,5 @@
 // Package kerberos implements both sides of the SASL mechanism GSSAPI (RFC 4752) for Kerberos 5 (RFC 4120, RFC 4121), without a
-// security layer. The library gokrb5 supplies the cryptography, the message formats and the requests to a KDC (decision 0084).
+// security layer. The library gokrb5 supplies the cryptography, and the formats of messages and files (decision 0084).
 //
 // The main types are Acceptor, for a broker, and Initiator, for a client. A login consists of these messages:
 //
@@ -55,12 +55,21 @@ func (p Principal) equalFold(other Principal) bool {
 	return strings.EqualFold(p.Realm, other.Realm) && slices.EqualFunc(p.Components, other.Components, strings.EqualFold)
 }
 
+// ticketGrantingService returns the principal of the tickets that the realm issuer issues for the KDC of realm.
+func ticketGrantingService(realm, issuer string) Principal {
+	return Principal{[]string{"krbtgt", realm}, issuer}
+}
+
+func (p Principal) isTicketGrantingService() bool {
+	return len(p.Components) == 2 && p.Components[0] == "krbtgt"
+}
+
 // nameWithoutRealm returns the components in the library's form.
 func (p Principal) nameWithoutRealm() types.PrincipalName {
 	return types.PrincipalName{NameType: nametype.KRB_NT_PRINCIPAL, NameString: p.Components}
 }
 
-// recoverFromMalformed must be deferred. It turns a panic into an error, which calls the input that is named by what malformed.
+// recoverFromMalformed must be deferred. It turns a panic into the error "WHAT is malformed".
 func recoverFromMalformed(what string, err *error) {
 	if recover() != nil {
 		*err = fmt.Errorf("%s is malformed", what)

@@ -94,6 +94,12 @@ func (b *broker) login(a *attempt) error {
 	return err
 }
 
+// sealSelection returns a client's last message in encrypted form (RFC 4121, section 4.2.4).
+func sealSelection(key types.EncryptionKey) []byte {
+	header := append([]byte{0x05, 0x04, sealedFlag, 0xff}, make([]byte, 12)...)
+	return append(header, must(crypto.GetEncryptedData(append([]byte(noSecurityLayerBytes), header...), key, sentByInitiator.keyUsage, 0)).Cipher...)
+}
+
 func TestAcceptsEveryStrongEncryptionType(t *testing.T) {
 	for id, keyBytes := range map[int32]int{
 		etypeID.AES128_CTS_HMAC_SHA1_96: 16, etypeID.AES256_CTS_HMAC_SHA1_96: 32,
@@ -104,7 +110,7 @@ func TestAcceptsEveryStrongEncryptionType(t *testing.T) {
 		b.WriteKeytab(b.Key)
 		ticket := b.NewTicket(alice)
 		ticket.Key = types.EncryptionKey{KeyType: id, KeyValue: ticket.Key.KeyValue[:keyBytes]}
-		initiator := must(NewInitiator(InitiatorOptions{TicketCache: b.WriteTicketCache(ticket), ServiceName: "kafka", ConfigFile: b.ConfigFile}))
+		initiator := must(NewInitiator(InitiatorOptions{UseTicketCache: true, TicketCache: b.WriteTicketCache(ticket), ServiceName: "kafka", ConfigFile: b.ConfigFile}))
 		client, token, err := initiator.Begin(t.Context(), "broker.example.com")
 		if err != nil {
 			t.Fatal(err)
@@ -141,6 +147,9 @@ func TestChecksEachPartOfALogin(t *testing.T) {
 				m[7] = 12
 				return slices.Concat(m[:16], m[len(m)-12:], m[16:len(m)-12])
 			}
+		}, ""},
+		"encrypted selection": {func(a *attempt) {
+			a.changeSelection = func([]byte) []byte { return sealSelection(a.ticket.Key) }
 		}, ""},
 
 		"expired":                {func(a *attempt) { shift(&a.ticket.EndTime, -6) }, "the ticket expired at"},
@@ -320,6 +329,7 @@ func FuzzLogin(f *testing.F) {
 	reflectedOffer := must(securityContext{key: a.ticket.Key}.signNoSecurityLayer(sentByAcceptor))
 	f.Add(b.encode(a), otherSelection, []byte{})
 	f.Add(b.encode(a), reflectedOffer, []byte{})
+	f.Add(b.encode(a), sealSelection(otherKey), []byte{})
 	a.authenticator.Cksum = encodeContextFlags(gssapi.ContextFlagMutual)
 	f.Add(b.encode(a), []byte{}, otherSelection)
 	f.Fuzz(func(t *testing.T, first, second, third []byte) {

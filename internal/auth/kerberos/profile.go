@@ -36,7 +36,8 @@ func (p profile) readFile(path string, depth int) error {
 	}
 	var enclosing []string // the section, followed by the names of the open blocks
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
-		line = strings.TrimSpace(strings.ReplaceAll(line, "\t", " "))
+		line, _, _ = strings.Cut(strings.ReplaceAll(line, "\t", " "), " #") // a comment at the end of the line
+		line = strings.TrimSpace(line)
 		directive, argument, _ := strings.Cut(line, " ")
 		name, value, isSetting := strings.Cut(line, "=")
 		name, value = strings.TrimRight(name, " *"), strings.TrimSpace(value)

@@ -33,6 +33,7 @@ const (
 type ServerLogin struct {
 	acceptor *Acceptor
 	state    loginState
+	service  *Principal // the broker, as the client's ticket names it; nil until a ticket has been decoded
 	client   *Principal // nil until a ticket has been decrypted
 	context  securityContext
 }
@@ -43,6 +44,9 @@ func (a *Acceptor) NewLogin() *ServerLogin { return &ServerLogin{acceptor: a} }
 // Client returns the principal in the client's ticket, or nil if no ticket has been decrypted. The client has proved that it is
 // this principal only when Next reports that the login is complete.
 func (l *ServerLogin) Client() *Principal { return l.client }
+
+// Service returns the service for which the client claims to have a ticket, or nil if no ticket has been decoded.
+func (l *ServerLogin) Service() *Principal { return l.service }
 
 // Next processes a message of the client, which it does not retain. It returns the next message for the client, or reports that the
 // login is complete. An error ends the login, and explains the cause for the broker's log.
@@ -79,6 +83,7 @@ func (l *ServerLogin) acceptRequest(token []byte) ([]byte, error) {
 		return nil, errors.New("the client's first message is not a Kerberos token with a ticket")
 	}
 	a := l.acceptor
+	l.service = &Principal{request.Ticket.SName.NameString, request.Ticket.Realm}
 	if err := a.decryptTicket(&request.Ticket); err != nil {
 		return nil, err
 	}

@@ -21,16 +21,20 @@ type ticketCache struct {
 }
 
 // readTicketCache reads the cache with the given name or, if that is "", the user's default cache. It fails if the cache has no
-// valid ticket. As in Java, the cache must be a file.
-func readTicketCache(name string, cfg *krb5Config) (_ *ticketCache, err error) {
+// valid ticket, or if principal is neither "" nor the cache's owner. As in Java, the cache must be a file.
+func readTicketCache(name, principal string, cfg *krb5Config) (_ *ticketCache, err error) {
 	uid := strconv.Itoa(os.Getuid())
 	configured := strings.NewReplacer("%{uid}", uid, "%{euid}", uid, "%{TEMP}", os.TempDir()).
 		Replace(cfg.profile.first("libdefaults default_ccache_name"))
 	if !isFileCache(configured) {
 		configured = "" // Users of Java have a file in the traditional place, whatever krb5.conf selects.
 	}
-	name = cmp.Or(name, os.Getenv("KRB5CCNAME"), configured, "/tmp/krb5cc_"+uid)
-	const advice = "run `export KRB5CCNAME=FILE:$HOME/.krb5cc` and then kinit, or log in with a keytab"
+	name = cmp.Or(name, os.Getenv("KRB5CCNAME"), configured)
+	advice := "run kinit"
+	if name == "" || !isFileCache(name) { // kinit may write to another place than the file that is read here
+		advice = "run `export KRB5CCNAME=FILE:$HOME/.krb5cc` and then kinit, or log in with a keytab"
+	}
+	name = cmp.Or(name, "/tmp/krb5cc_"+uid)
 	if !isFileCache(name) {
 		return nil, fmt.Errorf("the Kerberos ticket cache %s is not a file, and other types are not supported: %s", name, advice)
 	}
@@ -56,7 +60,10 @@ func readTicketCache(name string, cfg *krb5Config) (_ *ticketCache, err error) {
 		}
 	}
 	if len(cache.tickets) == 0 {
-		return nil, fmt.Errorf("the Kerberos tickets of %s in %s have expired: run kinit", cache.owner, cache.path)
+		return nil, fmt.Errorf("the Kerberos tickets of %s in %s have expired: %s", cache.owner, cache.path, advice)
+	}
+	if wanted, _ := parsePrincipal(principal, cache.owner.Realm); principal != "" && !wanted.equalFold(cache.owner) {
+		return nil, fmt.Errorf("the ticket cache %s belongs to %s, and not to %s: run kinit %[3]s", cache.path, cache.owner, wanted)
 	}
 	return cache, nil
 }

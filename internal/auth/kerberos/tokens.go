@@ -105,15 +105,24 @@ func (c securityContext) signNoSecurityLayer(from sender) ([]byte, error) {
 // or selects. It does not check the sequence number, which Sarama always sets to 0.
 func (c securityContext) verifySecurityLayers(message []byte, from sender) (layers byte, err error) {
 	var token gssapi.WrapToken
-	if err := token.Unmarshal(undoRotation(message), from == sentByAcceptor); err != nil {
+	message = undoRotation(message)
+	if err := token.Unmarshal(message, from == sentByAcceptor); err != nil {
 		return 0, fmt.Errorf("the message about security layers is malformed: %w", err)
 	}
-	// The library's error has the correct signature, so it must not reach a log.
-	if isValid, _ := token.Verify(c.key, from.keyUsage); !isValid || len(token.Payload) < len(noSecurityLayerBytes) {
+	// The library's error for a wrong signature has the correct signature, so it must not reach a log.
+	isValid, _ := token.Verify(c.key, from.keyUsage)
+	if token.Flags&sealedFlag != 0 { // RFC 4752 forbids this, but Java accepts it. Decryption checks the signature too.
+		token.Payload, err = crypto.DecryptMessage(message[gssapi.HdrLen:], c.key, from.keyUsage)
+		isValid = err == nil
+	}
+	if !isValid || len(token.Payload) < len(noSecurityLayerBytes) {
 		return 0, errors.New("the message about security layers has an invalid signature")
 	}
 	return token.Payload[0], nil
 }
+
+// sealedFlag marks a wrap token whose payload is encrypted.
+const sealedFlag = 0x02
 
 // undoRotation returns a wrap token whose bytes after the header are in their original order. Windows and macOS rotate those bytes
 // to the right, by the count in the header (RFC 4121, section 4.2.5).

@@ -90,6 +90,9 @@ func parseKerberosRule(text string) (rule kerberosRule, err error) {
 			return rule, fmt.Errorf("the format has %s, but only $0 to $%d exist", parameter, rule.components)
 		}
 	}
+	if class := regexp.MustCompile(`\[:\^?[a-z]+:\]`).FindString(parts[3] + parts[4]); class != "" {
+		return rule, fmt.Errorf(`%s is a list of characters in Kafka, but a POSIX class in MIT Kerberos: write a class such as \p{Alpha} or [a-z]`, class)
+	}
 	if hasFilter {
 		if rule.filter, err = compilePattern(parts[3]); err != nil {
 			return rule, err

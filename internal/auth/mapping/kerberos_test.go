@@ -40,6 +40,7 @@ func TestKerberosRulesReject(t *testing.T) {
 		{"RULE:[1:$2]", "a@B", "the format has $2"},
 		{"RULE:[1:a$]", "a@B", "the format has $"},
 		{"RULE:[1:$1]([a)", "a@B", "invalid rule"},
+		{"RULE:[1:$1]([[:alpha:]]+)", "bob@B", "a POSIX class"},
 		{"RULE:[1:$1]s/.*/$1/", "a@B", "no such group"},
 		{`RULE:[1:$1]s/a/\/`, "a@B", "ends with a backslash"},
 		{"RULE:[1:$1]s/.*//", "a@B", "cannot be empty"},

@@ -27,10 +27,11 @@ func newKerberosService(cfg config.Scoped, listener string, module map[string]st
 			cause = config.SASLEnabledMechanisms.Name + " is not set, and its default is GSSAPI"
 		}
 		return nil, fmt.Errorf("%s (Kerberos), but the listener has no Krb5LoginModule. To use Kerberos, put that module into "+
-			"%sgssapi.%s, or into the KafkaServer entry of the file that %s names. Otherwise enable only %s", cause, listenerPrefix,
+			"%sgssapi.%s, or into the KafkaServer entry of a JAAS file. Name that file with %s, or with -Djava.security.auth.login.config "+
+			"in the variable KAFKA_OPTS. Otherwise enable only %s", cause, listenerPrefix,
 			config.SASLJAASConfig.Name, config.SASLJAASFile.Name, "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
 	}
-	if module["keyTab"] == "" || module["principal"] == "" {
+	if module["principal"] == "" {
 		return nil, fmt.Errorf("the Krb5LoginModule needs the options keyTab and principal, as in %s",
 			`keyTab="/etc/jocko/kafka.keytab" principal="kafka/HOST@REALM"`)
 	}
@@ -68,19 +69,30 @@ type gssapiExchange struct {
 // Next implements Exchange. As in Kafka, the session outlasts the ticket, and only connections.max.reauth.ms limits it.
 func (e gssapiExchange) Next(_ context.Context, _ Credentials, message []byte) Step {
 	challenge, isComplete, err := e.login.Next(message)
-	client := e.login.Client()
-	switch {
-	case err != nil && client == nil:
-		return reject("", err.Error(), "")
-	case err != nil:
-		return reject(client.String(), err.Error(), "")
-	case !isComplete:
+	if err != nil {
+		return e.rejectLogin(err)
+	}
+	if !isComplete {
 		return Step{Challenge: challenge}
 	}
+	client := e.login.Client()
 	user, err := e.rules.Apply(client.Components, client.Realm)
 	if err != nil {
 		return reject(client.String(), config.KerberosPrincipalRules.Name+": "+err.Error(),
 			fmt.Sprintf("Authentication failed: the broker's %s give no user name for %s", config.KerberosPrincipalRules.Name, client))
 	}
 	return Step{Identity: &Identity{Principal: userPrincipal(user), KerberosPrincipal: client.String()}}
+}
+
+// rejectLogin ends a login. The client's error repeats the service in its ticket, because each broker has its own keytab, and clients
+// rarely report which broker has rejected them.
+func (e gssapiExchange) rejectLogin(err error) Step {
+	var user, message string
+	if client := e.login.Client(); client != nil {
+		user = client.String()
+	}
+	if service := e.login.Service(); service != nil {
+		message = fmt.Sprintf("Authentication failed: the broker rejected the Kerberos ticket for %.256q, and has logged the reason", service)
+	}
+	return reject(user, err.Error(), message)
 }

@@ -141,6 +141,9 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 			// A dial that starts near the deadline may time out before the context reports that it has expired.
 			last = err // Keep the underlying cause rather than the deadline error.
 		}
+		if attemptCtx.Err() != nil && errors.Is(last, kerberos.ErrKDCPending) {
+			return last // the broker has responded
+		}
 		if attemptCtx.Err() != nil || closedByPeer(err) || isNotKafka(err) {
 			return &UnreachableError{o.Seeds, o.Timeout, last}
 		}

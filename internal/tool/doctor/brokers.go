@@ -36,6 +36,11 @@ func checkListeners(ctx context.Context, c *cluster, r *result) error {
 			Fix: "Unless the broker has just stopped, open the port to clients, or restart the broker with " +
 				"advertised.listeners set to an address of its own that they can reach.",
 		}
+		if client.IsRejected(errs[i]) {
+			f.Summary = fmt.Sprintf("this client cannot log in to broker %d, or cannot complete its TLS handshake", b.id)
+			f.Fix = "Read the reason in that broker's log or audit log. Check that the broker has the same security settings as the " +
+				"others, and a current certificate and keytab."
+		}
 		if errs[i] != nil {
 			f.addEvidence(Subject{Broker: &b.id}, fmt.Sprintf("a request to %s failed: %s", b.address, client.ErrorText(errs[i])))
 		}

@@ -169,11 +169,16 @@ func (p *Plan) convertConfig(ctx context.Context, kafka config.Map, img *metadat
 // addScriptSettings adds the paths of the JAAS file and krb5.conf, which Kafka takes from KAFKA_OPTS instead of server.properties.
 func (p *Plan) addScriptSettings(static config.Map) error {
 	settings, err := kafkaenv.ScriptSettings(static, os.Environ())
-	for _, s := range settings {
-		static[s.Key] = s.Value
-		p.notef("setting %s=%s, as the variable %s does for Kafka", s.Key, s.Value, s.From)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, s := range settings {
+		if static[s.Key], err = filepath.Abs(s.Value); err != nil {
+			return err
+		}
+		p.notef("setting %s=%s, as the variable %s does for Kafka", s.Key, static[s.Key], s.From)
+	}
+	return nil
 }
 
 // addKafkaDefaults keeps Kafka's behavior where Jocko's default differs. A key goes only to the role that decides it,
