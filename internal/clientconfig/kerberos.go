@@ -38,7 +38,8 @@ func impliesKerberos(p config.Map) bool {
 		jaas, _ := sasl.ParseJAAS(text) // newMechanism reports an error
 		return jaas.Module == sasl.Krb5LoginModule
 	}
-	return p[kerberosServiceName] != "" || p[KerberosKeytab] != "" || config.JavaProperty(os.Getenv(javaOptionsVariable), config.JavaJAASFile) != ""
+	hasJAASFile := config.JavaProperty(os.Getenv(javaOptionsVariable), config.JavaJAASFile) != ""
+	return p[kerberosServiceName] != "" || p[KerberosKeytab] != "" || hasJAASFile
 }
 
 // newKerberosMechanism returns GSSAPI with a keytab or, if the properties name none, with the ticket cache of kinit. jaas is the
@@ -56,11 +57,13 @@ func newKerberosMechanism(p config.Map, jaas sasl.JAAS) (kgosasl.Mechanism, erro
 		return nil, fmt.Errorf("%s: the login module for GSSAPI must be %s", SASLJAASConfig, sasl.Krb5LoginModule)
 	}
 	isEnabled := func(option string) bool { return strings.EqualFold(jaas.Options[option], "true") }
-	useKeytab := keytab != "" || isEnabled("useKeyTab") || jaas.Options["keyTab"] != "" && jaas.Options["useKeyTab"] == ""
+	// Java would ignore keyTab without useKeyTab, but the user's ticket cache may belong to another principal than was meant.
+	moduleUsesKeytab := isEnabled("useKeyTab") || jaas.Options["useKeyTab"] == "" && jaas.Options["keyTab"] != ""
+	moduleUsesCache := isEnabled("useTicketCache") || !moduleUsesKeytab
 	options := kerberos.InitiatorOptions{
-		UseKeytab:      useKeytab,
+		UseKeytab:      keytab != "" || moduleUsesKeytab,
 		Keytab:         cmp.Or(keytab, jaas.Options["keyTab"]),
-		UseTicketCache: !useKeytab || keytab == "" && isEnabled("useTicketCache"),
+		UseTicketCache: keytab == "" && moduleUsesCache,
 		Principal:      cmp.Or(strings.TrimSpace(p[KerberosPrincipal]), jaas.Options["principal"]),
 		TicketCache:    jaas.Options["ticketCache"],
 		ServiceName:    cmp.Or(strings.TrimSpace(p[kerberosServiceName]), jaas.Options["serviceName"], defaultServiceName),
