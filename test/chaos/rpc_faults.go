@@ -26,7 +26,7 @@ func injectRPCFaults(env *node.Env) {
 	if err != nil {
 		return
 	}
-	faults := &rpcFaults{rnd: rand.New(rand.NewPCG(seed, uint64(os.Getpid())))}
+	faults := &rpcFaults{lifetime: context.Background(), rnd: rand.New(rand.NewPCG(seed, uint64(os.Getpid())))}
 	env.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
@@ -37,14 +37,17 @@ func injectRPCFaults(env *node.Env) {
 	faults.inject(env)
 }
 
-// InjectCallFaults makes a node delay, duplicate or reorder some of its calls and fetches. It takes ownership of r.
-func InjectCallFaults(env *node.Env, r *rand.Rand) { (&rpcFaults{rnd: r}).inject(env) }
+// InjectCallFaults makes a node delay, duplicate or reorder some of its calls and fetches. Late calls end with ctx. It takes
+// ownership of r.
+func InjectCallFaults(ctx context.Context, env *node.Env, r *rand.Rand) {
+	(&rpcFaults{lifetime: ctx, rnd: r}).inject(env)
+}
 
 // InjectLateCalls makes a node send some of its calls again, up to maxDelay later, as a connection that was stalled
 // delivers a request after its retry. It favors rare APIs: about one in sqrt(n) of an API's calls is repeated after n of
-// them. It skips the calls for which exempt returns true, and takes ownership of r.
-func InjectLateCalls(env *node.Env, r *rand.Rand, maxDelay time.Duration, exempt func(protocol.Message) bool) {
-	calls := &lateCalls{faults: rpcFaults{rnd: r}, maxDelay: maxDelay, exempt: exempt, counts: map[protocol.Key]int{}}
+// them. It skips the calls for which exempt returns true. Late calls end with ctx. It takes ownership of r.
+func InjectLateCalls(ctx context.Context, env *node.Env, r *rand.Rand, maxDelay time.Duration, exempt func(protocol.Message) bool) {
+	calls := &lateCalls{faults: rpcFaults{lifetime: ctx, rnd: r}, maxDelay: maxDelay, exempt: exempt, counts: map[protocol.Key]int{}}
 	env.Calls = func(transport rpc.Caller) rpc.Caller { return lateCaller{transport, calls} }
 }
 
@@ -68,7 +71,7 @@ func (c lateCaller) Call(ctx context.Context, to metadata.BrokerID, request prot
 	c.faults.mu.Unlock()
 	if !c.exempt(request) && c.faults.draw(1+int(math.Sqrt(float64(n)))) == 0 {
 		delay := time.Duration(c.faults.draw(int(c.maxDelay.Milliseconds()))) * time.Millisecond
-		sendLate(request, delay, func(ctx context.Context, duplicate protocol.Message) {
+		c.faults.sendLate(request, delay, func(ctx context.Context, duplicate protocol.Message) {
 			_, _ = c.transport.Call(ctx, to, duplicate) // its sender no longer waits for the response
 		})
 	}
@@ -81,6 +84,9 @@ func (f *rpcFaults) inject(env *node.Env) {
 }
 
 type rpcFaults struct {
+	// lifetime ends the late calls. Virtual time stops with its test, so a call that waited for a timeout would never return.
+	lifetime context.Context
+
 	mu        sync.Mutex
 	rnd       *rand.Rand
 	nextStall time.Time // of a connection; zero before the first write
@@ -197,16 +203,16 @@ func (f *rpcFaults) beforeSend(n int, request protocol.Message, send func(contex
 	case 0: // later calls overtake it
 		return sendFault{delay: delay / 10}
 	case 1: // duplicated after later calls
-		sendLate(request, delay, send)
+		f.sendLate(request, delay, send)
 	case 2: // delivered only after the caller has timed out
-		sendLate(request, delay, send)
+		f.sendLate(request, delay, send)
 		return sendFault{err: fmt.Errorf("no response yet: %w", protocol.ErrRequestTimedOut)}
 	}
 	return sendFault{}
 }
 
 // sendLate passes a copy of request to send after delay.
-func sendLate(request protocol.Message, delay time.Duration, send func(context.Context, protocol.Message)) {
+func (f *rpcFaults) sendLate(request protocol.Message, delay time.Duration, send func(context.Context, protocol.Message)) {
 	key := request.Key()
 	e := protocol.NewEncoder()
 	request.Encode(e, key.MaxVersion())
@@ -215,7 +221,7 @@ func sendLate(request protocol.Message, delay time.Duration, send func(context.C
 		panic(fmt.Sprintf("BUG: %v can't be copied: %v", key, err))
 	}
 	time.AfterFunc(delay, func() {
-		ctx, cancel := context.WithTimeout(context.Background(), CallTimeout)
+		ctx, cancel := context.WithTimeout(f.lifetime, CallTimeout)
 		defer cancel()
 		send(ctx, duplicate)
 	})

@@ -208,7 +208,7 @@ func newAged(t *testing.T, seed uint64) *aged {
 }
 
 func (h *aged) injectLateCalls(env *node.Env) {
-	chaos.InjectLateCalls(env, h.newRand(), 20*time.Second, func(request protocol.Message) bool {
+	chaos.InjectLateCalls(h.t.Context(), env, h.newRand(), 20*time.Second, func(request protocol.Message) bool {
 		// The operator knows that a command without a response may be executed, and would not expect it of the others.
 		return slices.Contains([]protocol.Key{
 			protocol.AlterPartitionReassignments, protocol.ElectLeaders, protocol.IncrementalAlterConfigs,

@@ -159,7 +159,7 @@ func (h *replicated) injectProcessFaults(r *nodeProcess, env *node.Env) {
 	calls, began := h.newRand(), time.Now()
 	off, percent := time.Duration(h.r.IntN(121)-60)*time.Second, time.Duration(h.r.IntN(21)-10)
 	env.Now = func() time.Time { return time.Now().Add(off + time.Since(began)*percent/100) }
-	chaos.InjectCallFaults(env, calls)
+	chaos.InjectCallFaults(h.t.Context(), env, calls)
 	h.checker.attach(r, env)
 }
 
