@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remotelog"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 type (
@@ -40,7 +41,7 @@ const minAlertAge = 30 * time.Second
 func (a *Archiver) describeBackup(img *metadata.Image) status {
 	s := status{Url: bucket.Redact(a.URL), State: stateOff, IntervalMs: a.interval().Milliseconds(), RetentionMs: a.retention().Milliseconds()}
 	if a.URL == "" {
-		if b := img.Backup(); b != nil && a.Now().UnixMilli()-b.TimeMs < 2*b.IntervalMs {
+		if b := img.Backup(); b != nil && timing.WaitedMs(a.Now().UnixMilli(), b.TimeMs) < 2*b.IntervalMs {
 			s.Problem = fmt.Sprintf("node %d has no %s, although the cluster has recently written a checkpoint; "+
 				"unless you are turning the backup off, set that config on every node", a.Store.Self(), config.RemoteStorageURL.Name)
 		}

@@ -28,13 +28,13 @@ func (b *Broker) createDelegationToken(ctx context.Context, rq *Request,
 		IssueTimestampMs: -1, ExpiryTimestampMs: -1, MaxTimestampMs: -1,
 		Hmac: []byte{},
 	}
-	fail := func(code protocol.Error) *protocol.CreateDelegationTokenResponse {
-		resp.ErrorCode = int16(code)
+	fail := func(err error) *protocol.CreateDelegationTokenResponse {
+		resp.ErrorCode = b.code(err)
 		return resp
 	}
 	if name := m.OwnerPrincipalName; name != nil && *name != "" {
 		if m.OwnerPrincipalType == nil {
-			return fail(protocol.ErrUnknownServerError)
+			return fail(protocol.Reject(protocol.ErrUnknownServerError, "The owner of a delegation token has no principal type."))
 		}
 		owner = auth.Principal{Type: *m.OwnerPrincipalType, Name: *name}
 		resp.PrincipalType, resp.PrincipalName = owner.Type, owner.Name

@@ -19,26 +19,28 @@ var codeOfKind = map[record.Kind]protocol.Error{
 	record.Undecodable: protocol.ErrUnknownServerError,
 }
 
-// code extends protocol.CodeOf with record validation errors. Any other error without a code is an internal error:
-// it is logged here and returned as UNKNOWN_SERVER_ERROR.
+// code extends protocol.CodeOf with record validation errors. Any other error without a code is an internal error,
+// which it returns as UNKNOWN_SERVER_ERROR. It logs the cause of that code, because the code's description refers to the log.
 func (b *Broker) code(err error) int16 {
 	if err == nil {
 		return 0
 	}
 	var code protocol.Error
-	if errors.As(err, &code) {
-		return int16(code)
-	}
-	var invalid *record.Error
-	if errors.As(err, &invalid) {
-		code, known := codeOfKind[invalid.Kind]
-		if !known {
+	if !errors.As(err, &code) {
+		var invalid *record.Error
+		if !errors.As(err, &invalid) {
+			b.Logger.Error("request failed with unexpected error", "error", err)
+			return int16(protocol.ErrUnknownServerError)
+		}
+		var isKnown bool
+		if code, isKnown = codeOfKind[invalid.Kind]; !isKnown {
 			panic("BUG: no error code for " + invalid.Kind.String())
 		}
-		return int16(code)
 	}
-	b.Logger.Error("request failed with unexpected error", "error", err)
-	return int16(protocol.ErrUnknownServerError)
+	if code == protocol.ErrUnknownServerError {
+		b.Logger.Warn("request failed with UNKNOWN_SERVER_ERROR", "error", err)
+	}
+	return int16(code)
 }
 
 // codeAndDetail is like code, but also returns err's message if it has one of its own.

@@ -155,7 +155,9 @@ var errOutdated = errors.New("broker is fenced or disconnected, and its metadata
 // respond returns the Finish of a request whose response is already known.
 func (b *Broker) respond(rq *Request, m protocol.Message) server.Finish {
 	return func(_ context.Context, out *protocol.Encoder) server.After {
-		countErrors(b.byKey[rq.Header.Key].metrics, m)
+		if cause := countErrors(b.byKey[rq.Header.Key].metrics, m); cause != "" {
+			b.Logger.Warn("request failed with UNKNOWN_SERVER_ERROR", "api", rq.Header.Key, "error", cause)
+		}
 		after := b.setThrottleTime(rq, m)
 		b.write(rq, m, out)
 		return after

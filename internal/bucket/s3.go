@@ -63,7 +63,7 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		return nil, err
 	}
 	region := cmp.Or(p.region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	givenEndpoint := cmp.Or(p.endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	givenEndpoint := cmp.Or(p.endpoint, findOwnEndpoint())
 	endpoint, err := parseEndpoint(cmp.Or(givenEndpoint, "https://"+findAmazonHost(region)))
 	if err != nil {
 		return nil, err

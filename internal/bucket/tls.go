@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"os"
+
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // caBundleEnv is the environment variable in which Amazon's tools expect the path of a PEM file with a private CA.
@@ -18,7 +20,7 @@ func newTLSConfig() (*tls.Config, error) {
 		roots = x509.NewCertPool()
 	}
 	if path := os.Getenv(caBundleEnv); path != "" {
-		bundle, err := os.ReadFile(path)
+		bundle, err := textfile.Read(path)
 		if err != nil {
 			return nil, settingsErrorf("cannot read the file that %s names: %w", caBundleEnv, err)
 		}

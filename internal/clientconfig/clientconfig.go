@@ -27,6 +27,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
@@ -74,7 +75,7 @@ func ReadProperties(path string) (config.Map, error) {
 // translates librdkafka's names to the Java client's, except for the credentials, which must be resolved before they
 // are quoted. It fails if the file cannot be read or parsed.
 func ReadRawProperties(path string) (config.Map, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +162,7 @@ func IgnoredProperties(p config.Map) []string {
 		return config.IsProviderKey(name) || strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
 			BootstrapServers, SecurityProtocol, SASLMechanism, SASLJAASConfig, OAuthTokenEndpoint, oauthClientID,
 			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class", "basic.auth.credentials.source",
-			KerberosKeytab, KerberosPrincipal, KerberosConfigFile, kerberosServiceName,
+			KerberosKeytab, KerberosPrincipal, KerberosConfigFile, kerberosServiceName, IsolationLevel,
 		}, name)
 	})
 }
@@ -321,7 +322,7 @@ func newOAuthMechanism(p config.Map, jaas map[string]string, warn certs.Warn) (k
 	}
 	return NewTokenMechanism(func(ctx context.Context) (oauth.Auth, error) {
 		if path, ok := strings.CutPrefix(endpoint, "file:"); ok {
-			token, err := os.ReadFile(strings.TrimPrefix(path, "//"))
+			token, err := textfile.Read(strings.TrimPrefix(path, "//"))
 			return oauth.Auth{Token: strings.TrimSpace(string(token)), Extensions: extensions}, err
 		}
 		token, err := grant.Token(context.WithValue(ctx, oauth2.HTTPClient, httpClient))

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // Names of the client properties for Kerberos. The keytab and the principal have librdkafka's names, and take precedence over the
@@ -88,7 +89,7 @@ func UseTicketCache(p config.Map) {
 
 // readKerberosClientEntry returns the Krb5LoginModule in the KafkaClient entry of a JAAS file, or the zero value if there is none.
 func readKerberosClientEntry(path string) (sasl.JAAS, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return sasl.JAAS{}, err
 	}

@@ -84,6 +84,12 @@ func (o *Overrides) translateRPKOptions() error {
 // Get returns the value for a property, by its name in the Java client, or "" if it is not overridden.
 func (o Overrides) Get(name string) string { return o.properties[name] }
 
+// Has reports whether a property is overridden, even with an empty value.
+func (o Overrides) Has(name string) bool {
+	_, isSet := o.properties[name]
+	return isSet
+}
+
 // supersededProperties maps a property to the prefixes of those that belong to its previous value, and must not be
 // combined with a new one. Above all, the credentials of one schema registry must not be sent to another.
 var supersededProperties = map[string][]string{

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -39,7 +40,7 @@ func (s *segment) detectOtherWriter(f vfs.File) {
 
 // isRecent reports whether now is at most d after since. Both are in Unix ms, and the clock may have been set back.
 func isRecent(now, since int64, d time.Duration) bool {
-	return since <= now && now-since <= d.Milliseconds()
+	return timing.WaitedMs(now, since) <= d.Milliseconds()
 }
 
 // expireChecks renews or forgets the checks of the segment, whose file is f, once per checkLifetime. It also forgets

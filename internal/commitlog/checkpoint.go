@@ -33,6 +33,8 @@ const (
 	highWatermarkFile = "replication-offset-checkpoint"
 	logStartFile      = "log-start-offset-checkpoint"
 	cleanerFile       = "cleaner-offset-checkpoint"
+	// logStartCopyFile repeats logStartFile, which nothing else can rebuild: without it, deleted records would be served again.
+	logStartCopyFile = "jocko-log-start-offsets"
 )
 
 // checksumPrefix starts the last entry of an offset checkpoint, which holds the CRC-32C of all preceding bytes. Kafka's

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"maps"
@@ -251,7 +252,11 @@ func (c *checkpointer) replaceFile(f checkpointFile, contents []byte) error {
 			return err
 		}
 	}
-	return vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), contents)
+	err := vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), contents)
+	if err == nil && f.kind == logStarts {
+		return vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, logStartCopyFile), contents)
+	}
+	return err
 }
 
 // appendFutures appends the log start offsets of future logs.
@@ -297,23 +302,34 @@ func (c *checkpointer) purgeStaleIf(needed func(stale map[TP]bool) bool) error {
 	return err
 }
 
-// load reads a checkpoint file. It returns nil if the file is missing or corrupt.
+// load reads a checkpoint. It returns nil if no file has it intact.
 func (c *checkpointer) load(k checkpointKind) map[TP]record.Offset {
-	for _, f := range checkpointFiles {
-		if f.kind != k {
-			continue
+	f := checkpointFiles[slices.IndexFunc(checkpointFiles[:], func(f checkpointFile) bool { return f.kind == k })]
+	offsets, contents := c.readFile(f.file)
+	if k == logStarts {
+		copied, copyContents := c.readFile(logStartCopyFile)
+		if offsets == nil {
+			offsets = copied
 		}
-		b, err := readIndexFile(c.dir.env.fs, filepath.Join(c.dir.path, f.file))
-		if err != nil || b == nil {
-			return nil
+		if !bytes.Equal(contents, copyContents) {
+			c.notifyChanged(logStarts) // An earlier version, which does not update the copy, may have run.
+			return offsets
 		}
-		c.written[k] = writtenCheckpoint{digest: sha256.Sum256(b)}
-		offsets, err := decodeOffsets(b)
-		if err != nil {
-			c.dir.env.opt.Logger.Warn("ignoring corrupt checkpoint", "dir", c.dir.path, "file", f.file,
-				"error", err)
-		}
-		return offsets
 	}
-	return nil
+	if contents != nil {
+		c.written[k] = writtenCheckpoint{digest: sha256.Sum256(contents)}
+	}
+	return offsets
+}
+
+// readFile returns nil offsets if a checkpoint file is missing or corrupt.
+func (c *checkpointer) readFile(name string) (offsets map[TP]record.Offset, contents []byte) {
+	contents, err := readIndexFile(c.dir.env.fs, filepath.Join(c.dir.path, name))
+	if err != nil || contents == nil {
+		return nil, nil
+	}
+	if offsets, err = decodeOffsets(contents); err != nil {
+		c.dir.env.opt.Logger.Warn("ignoring corrupt checkpoint", "dir", c.dir.path, "file", name, "error", err)
+	}
+	return offsets, contents
 }

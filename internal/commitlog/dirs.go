@@ -33,6 +33,7 @@ type DirsOptions struct {
 	RecoveryThreads    int           // num.recovery.threads.per.data.dir (see loadWorkers): 2
 	SyncAllFrom        int           // logs per directory from which a clean shutdown syncs the whole file system: 1,000
 	MaxOpenFiles       int           // limit on open .log files, exceeded only by pinned ones: 3,000
+	MaxFlushes         int           // limit on the concurrent flushes of all directories, if that leaves each a few: none
 	IndexCacheBytes    int64         // memory for the indexes of sealed segments: 64 MiB
 	RetentionInterval  time.Duration // log.retention.check.interval.ms: 5 min
 	CheckpointInterval time.Duration // replica.high.watermark.checkpoint.interval.ms: 5 s

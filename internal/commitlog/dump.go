@@ -40,7 +40,7 @@ func Dump(w io.Writer, fsys vfs.FS, path string, opt DumpOptions) error {
 
 var textFiles = []string{
 	epochFile, metadataFile, metaPropertiesFile, cleanShutdownFile, recoveryPointFile,
-	highWatermarkFile, logStartFile, cleanerFile, inventoryFile,
+	highWatermarkFile, logStartFile, logStartCopyFile, cleanerFile, inventoryFile,
 }
 
 func dumpFile(w *bufio.Writer, fsys vfs.FS, path string, opt *DumpOptions) error {

@@ -73,12 +73,16 @@ type flushRequests struct {
 }
 
 func newFlusher(d *logDir) *flusher {
+	awaited := maxAwaitedFlushes
+	if opt := d.env.opt; opt != nil && opt.MaxFlushes > 0 {
+		awaited = min(awaited, max(opt.MaxFlushes/len(opt.Paths)-maxBackgroundFlushes, maxBackgroundFlushes))
+	}
 	return &flusher{
 		dir: d, mu: &d.env.flusherMu, wake: make(chan struct{}, 1),
 		deadlineChanged: make(chan struct{}, 1),
 		queues: [flushPriorities]flushQueue{
 			backgroundFlush: {maxRunning: maxBackgroundFlushes},
-			awaitedFlush:    {maxRunning: maxAwaitedFlushes},
+			awaitedFlush:    {maxRunning: awaited},
 		},
 	}
 }

@@ -25,7 +25,7 @@ var (
 	})}
 	ConsoleAllowedHosts = List{declare(Brokers, Key{
 		Name: "console.allowed.hosts", Type: TypeList, JockoOnly: true,
-		Doc: "Host names that browsers may use for the console, besides localhost, IP addresses and the hosts in admin.listener and advertised.listeners. * allows any, which permits DNS rebinding attacks.",
+		Doc: "Host names that browsers may use for the console, besides localhost, IP addresses and the hosts in admin.listener and advertised.listeners. The list also applies to every request to the admin endpoint or the schema registry, if that is on loopback and has neither TLS nor a login. * allows any, which permits DNS rebinding attacks.",
 	})}
 	ConsoleOIDCClientID = Text{declare(Brokers, Key{
 		Name: "console.oidc.client.id", Type: TypeString, Null: true, JockoOnly: true,

@@ -74,14 +74,18 @@ func Load(in Input) (Map, []Notice, error) {
 	}
 	for _, v := range in.Environ {
 		if name, value, ok := strings.Cut(v, "="); ok && strings.HasPrefix(name, envPrefix) {
-			s.set(envKey(name), value, name)
+			if err := s.variable(envKey(name), value, name); err != nil {
+				return nil, nil, err
+			}
 		}
 	}
 	for _, v := range in.Settings {
 		if from, ok := s.from[v.Key]; ok && from != in.FileName && s.values[v.Key] != v.Value {
 			s.notices = append(s.notices, Notice{v.Key, from, v.From + " overrides it."})
 		}
-		s.set(v.Key, v.Value, v.From)
+		if err := s.variable(v.Key, v.Value, v.From); err != nil {
+			return nil, nil, err
+		}
 	}
 	for _, o := range in.Overrides {
 		if err := s.override(o); err != nil {
@@ -127,6 +131,24 @@ type settings struct {
 }
 
 func (s *settings) set(key, value, source string) { s.values[key], s.from[key] = value, source }
+
+// EmptyInVariable is how an environment variable gives a protected config an empty value on purpose.
+const EmptyInVariable = "none"
+
+// variable sets a key from an environment variable. An empty one is often an accident of a template, so it never lifts a protection.
+func (s *settings) variable(key, value, name string) error {
+	isEmpty := TrimSpace(value) == ""
+	switch {
+	case !isEmpty && value != EmptyInVariable, !isLiftedByEmptyValue(key):
+		s.set(key, value, name)
+	case !isEmpty:
+		s.set(key, "", name)
+	case s.values[key] != "":
+		return fmt.Errorf("%s is empty, which would lift %s, set by %s: remove the variable or, to lift that config, set it to %s",
+			name, key, s.from[key], EmptyInVariable)
+	}
+	return nil
+}
 
 func (s *settings) file(text []byte, name string) error {
 	file, err := ParseProperties(text)

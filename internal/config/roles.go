@@ -61,19 +61,30 @@ var (
 	}
 )
 
+// takesEffectOn reports whether a broker key takes effect on a node with a role.
+func takesEffectOn(role Role, name string) bool {
+	matches := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	isForControllers := slices.ContainsFunc(controllerKeyPrefixes, matches)
+	switch role {
+	case BrokerOnly:
+		return !isForControllers
+	case ControllerOnly:
+		return isForControllers || slices.ContainsFunc(sharedKeyPrefixes, matches)
+	}
+	return true
+}
+
 // keysOfOtherRole returns a notice for each key that would take effect only on a node with the role that this one lacks.
 func keysOfOtherRole(values Map, from map[string]string) (notices []Notice) {
 	role := RoleOf(values)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		matches := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
-		isForControllers := slices.ContainsFunc(controllerKeyPrefixes, matches)
 		// A broker uses its own defaults only for the topics that it auto-creates.
 		isUnusedDefault := (name == NumPartitions.Name || name == DefaultReplicationFactor.Name) && !AutoCreateTopicsEnable.In(values)
 		switch {
 		case NoEffectReason(name) != "":
-		case role == BrokerOnly && (isForControllers || isUnusedDefault):
+		case role == BrokerOnly && (!takesEffectOn(role, name) || isUnusedDefault):
 			notices = append(notices, Notice{name, from[name], "This node is only a broker, so the controllers' value applies."})
-		case role == ControllerOnly && !isForControllers && !slices.ContainsFunc(sharedKeyPrefixes, matches):
+		case role == ControllerOnly && !takesEffectOn(role, name):
 			notices = append(notices, Notice{name, from[name], "This node is only a controller, so the brokers' value applies."})
 		}
 	}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -138,7 +139,7 @@ func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePar
 		return nil, protocol.Reject(protocol.ErrPolicyViolation,
 			"Excessively large number of additional partitions per request.")
 	}
-	if err := policy.checkGrowth(t.Name, have, want-have, q.Assignments != nil); err != nil {
+	if err := cmp.Or(checkMayGrow(t.Name), policy.checkGrowth(t.Name, have, want-have, q.Assignments != nil)); err != nil {
 		return nil, err
 	}
 	added, err := addedReplicas(img, t, q, place, want-have)

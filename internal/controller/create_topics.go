@@ -285,6 +285,12 @@ func topicConfigs(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableT
 		return nil, protocol.Reject(protocol.ErrInvalidConfig,
 			"Null value not supported for topic configs: "+strings.Join(nulls, ","))
 	}
+	for name, value := range requiredConfigs(t.Name) { // for an operator who creates an internal topic by hand
+		if !has(own, name) {
+			own[name] = value
+			out = append(out, &protocol.ConfigRecord{ResourceType: metadata.TopicResource, ResourceName: t.Name, Name: name, Value: &value})
+		}
+	}
 	if err := checkTopicConfigs(img, t.Name, own, broker); err != nil {
 		return nil, configError(err)
 	}

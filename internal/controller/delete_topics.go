@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -49,27 +50,38 @@ func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID
 		return nil, err
 	}
 	m := request.(*protocol.DeleteTopicsRequest)
-	isUnsaved := make(map[metadata.TopicID]bool)
+	var unsaved []metadata.TopicID
 	if topics := c.listDeletedTopics(m); c.BeforeDeletion != nil && len(topics) > 0 && ctx.Err() == nil {
 		waiting, cancel := withTimeoutMs(ctx, m.TimeoutMs)
 		defer cancel()
-		for _, id := range c.BeforeDeletion(waiting, topics) {
-			isUnsaved[id] = true
-		}
+		unsaved = c.BeforeDeletion(waiting, topics)
 		if ctx.Err() != nil {
-			c.deleteLate(topics)
+			c.deleteLate(ctx, m, topics, unsaved)
 			return nil, protocol.ErrRequestTimedOut
 		}
 	}
 	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 		records, resp := c.decideDeleteTopics(img, m)
-		for i := range resp.Responses {
-			if r := &resp.Responses[i]; isUnsaved[r.TopicId] && r.ErrorCode == 0 {
-				r.ErrorMessage = new(unsavedWarning)
-			}
-		}
+		warnOfUnsaved(resp, unsaved)
 		return records, resp
 	})
+}
+
+func warnOfUnsaved(resp *protocol.DeleteTopicsResponse, unsaved []metadata.TopicID) {
+	isUnsaved := newTopicSet(unsaved)
+	for i := range resp.Responses {
+		if r := &resp.Responses[i]; isUnsaved[r.TopicId] && r.ErrorCode == 0 {
+			r.ErrorMessage = new(unsavedWarning)
+		}
+	}
+}
+
+func newTopicSet(topics []metadata.TopicID) map[metadata.TopicID]bool {
+	set := make(map[metadata.TopicID]bool, len(topics))
+	for _, id := range topics {
+		set[id] = true
+	}
+	return set
 }
 
 // unsavedWarning accompanies a successful deletion. Kafka's clients ignore the message of a success. It does not give the cause, which
@@ -85,18 +97,24 @@ func (c *Controller) listDeletedTopics(m *protocol.DeleteTopicsRequest) (topics 
 	return topics
 }
 
-// deleteLate deletes the topics of a request that has timed out. It uses their IDs, because the client may have repeated its request
+// deleteLate deletes the topics of a request whose caller has gone. The commit carries the request's ID, so that another attempt of
+// the request finds its receipt. It deletes only the given topics, because a client that has timed out may have sent a new request
 // meanwhile, and created new topics with the same names.
-func (c *Controller) deleteLate(topics []metadata.TopicID) {
-	ctx, cancel := withTimeoutMs(context.Background(), defaultTimeoutMs)
+func (c *Controller) deleteLate(ctx context.Context, m *protocol.DeleteTopicsRequest, topics, unsaved []metadata.TopicID) {
+	ctx, cancel := withTimeoutMs(context.WithoutCancel(ctx), defaultTimeoutMs)
 	defer cancel()
-	byID := new(protocol.DeleteTopicsRequest)
-	for _, id := range topics {
-		byID.Topics = append(byID.Topics, protocol.DeleteTopicsRequestDeleteTopicState{TopicId: id})
-	}
-	// The client already has an error that leaves the outcome open.
-	_, _ = submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, *protocol.DeleteTopicsResponse) {
-		return c.decideDeleteTopics(img, byID)
+	isMeant := newTopicSet(topics)
+	// The caller already has an error that leaves the outcome open.
+	_, _ = submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		records, resp := c.decideDeleteTopics(img, m)
+		for i := range resp.Responses {
+			if r := &resp.Responses[i]; r.ErrorCode == 0 && !isMeant[r.TopicId] {
+				r.TopicId = protocol.UUID{}
+				r.ErrorCode, r.ErrorMessage = protocol.CodeAndText(protocol.ErrUnknownTopicOrPartition)
+			}
+		}
+		warnOfUnsaved(resp, unsaved)
+		return slices.DeleteFunc(records, func(r metadata.Record) bool { return !isMeant[r.(*protocol.RemoveTopicRecord).TopicId] }), resp
 	})
 }
 
@@ -187,5 +205,5 @@ func resolveDeletion(img *metadata.Image, d deleteKey, counts map[deleteKey]int)
 		return nil, protocol.Reject(protocol.ErrInvalidRequest,
 			"The provided topic name maps to an ID that was already supplied.")
 	}
-	return t, nil
+	return t, checkMayDeleteByName(t.Name)
 }

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -67,8 +68,39 @@ func (c *Controller) updateIf(ctx context.Context, require func(*metadata.Image)
 
 // DecideTopicCopy returns the ID of the named topic, and the records that create it or extend it to the given partitions, and
 // that replace its configs. replicas is the replication factor of a new topic, or -1 for the default. It may be called only from the
-// function passed to UpdateMirrors or UpdateBackup. It fails like CreateTopics, CreatePartitions and AlterConfigs.
+// function passed to UpdateMirrors or UpdateBackup. It fails like CreateTopics, CreatePartitions and AlterConfigs, but may add up to
+// maxCopiedPartitions.
 func (c *Controller) DecideTopicCopy(img *metadata.Image, name string, partitions, replicas int, configs config.Map,
+) (id metadata.TopicID, records []metadata.Record, err error) {
+	count := 0
+	if t := img.Topic(name); t != nil {
+		count = len(t.Partitions)
+	}
+	if partitions-count > maxCopiedPartitions {
+		return id, nil, protocol.Reject(protocol.ErrPolicyViolation,
+			fmt.Sprintf("A copy can add at most %d partitions to a topic, and not %d.", maxCopiedPartitions, partitions-count))
+	}
+	for {
+		count = min(count+maxPartitionsPerRequest, partitions)
+		var step []metadata.Record
+		if id, step, err = c.decideCopyStep(img, name, count, replicas, configs); err != nil {
+			return id, nil, err
+		}
+		records = append(records, step...)
+		if count == partitions {
+			return id, records, nil
+		}
+		if img, _, err = img.Apply(step); err != nil {
+			return id, nil, err
+		}
+	}
+}
+
+// maxCopiedPartitions keeps a copy within one entry of the metadata log, so that no topic exists with a part of its partitions.
+const maxCopiedPartitions = 100_000
+
+// decideCopyStep is DecideTopicCopy for as many new partitions as one request may create.
+func (c *Controller) decideCopyStep(img *metadata.Image, name string, partitions, replicas int, configs config.Map,
 ) (metadata.TopicID, []metadata.Record, error) {
 	t := img.Topic(name)
 	if t == nil {

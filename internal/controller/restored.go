@@ -29,6 +29,9 @@ const (
 // none.
 func restoreRecords(img *metadata.Image, m *protocol.BrokerRegistrationRequest) []metadata.Record {
 	records := raiseEpochs(img, m.LaterEpochs)
+	if len(records) > 0 {
+		records = append(records, holdRetention(img, config.HoldAfterMetadataLoss)...)
+	}
 	last := m.LastProducerId
 	if last > math.MaxInt64/2 { // made up by a client
 		last = -1
@@ -96,6 +99,7 @@ func generationRecords(img *metadata.Image, parent, id protocol.UUID) (records [
 			records = append(records, r)
 		}
 	}
+	records = append(records, holdRetention(img, config.HoldAfterRestore)...)
 	return append(records, &protocol.ClusterRecord{
 		ClusterId: img.ClusterID(), Generation: id, ParentGeneration: parent, BackupBrokerEpoch: img.LastBrokerEpoch(),
 	})
@@ -140,6 +144,7 @@ func QuorumLossRecords(img *metadata.Image, survivor metadata.BrokerID) (records
 		}
 		records = append(records, r)
 	}
+	records = append(records, holdRetention(img, config.HoldAfterMetadataLoss)...)
 	return append(records, &protocol.ProducerIdsRecord{
 		BrokerId: -1, BrokerEpoch: -1, NextProducerId: img.NextProducerID() + int64(gaps)*producerIDGap,
 	}), nil

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 )
@@ -53,13 +52,6 @@ func (s *Shard) Check(records []Record) error {
 	return err
 }
 
-// Fits reports whether a record is small enough for the log.
-func (s *Shard) Fits(r Record) bool {
-	key, value := r.encode(s.encoder)
-	size := maxRecordOverhead + len(key) + len(value)
-	return record.HeaderSize+size <= s.log.MaxBatchBytes()
-}
-
 // check is like Check but also returns an upper bound on the encoded size of records.
 func (s *Shard) check(records []Record) (size int, err error) {
 	if s.writeErr != nil {
@@ -71,20 +63,20 @@ func (s *Shard) check(records []Record) (size int, err error) {
 	if s.checked.first == &records[0] && s.checked.count == len(records) {
 		return s.checked.size, nil
 	}
-	written := 0
+	var written, largest int
 	for i := range records {
 		key, value := records[i].encode(s.encoder)
-		n := maxRecordOverhead + len(key) + len(value)
-		if record.HeaderSize+n > s.log.MaxBatchBytes() {
-			return 0, ClientError(protocol.ErrMessageTooLarge)
-		}
-		if records[i].Value != nil {
-			written += len(key) + len(value)
-		}
-		if err := s.checkWriteSize(written); err != nil {
+		if err := s.checkStoredSize(s.measureRecord(key, value)); err != nil {
 			return 0, err
 		}
-		size += n
+		n := len(key) + len(value)
+		if records[i].Value != nil {
+			written, largest = written+n, max(largest, n)
+		}
+		if err := s.checkWriteSize(written - largest); err != nil {
+			return 0, err
+		}
+		size += maxRecordOverhead + n
 	}
 	s.checked = checkedRecords{&records[0], len(records), size}
 	return size, nil
@@ -97,9 +89,6 @@ type checkedRecords struct {
 	count int
 	size  int // upper bound on the encoded size
 }
-
-// maxRecordOverhead is the maximum size of a record excluding its key and value.
-const maxRecordOverhead = 5 + 1 + 10 + 5 + 5 + 5 + 1
 
 // add adds a record to the current batch, flushing the batch first if it is full.
 func (s *Shard) add(r *Record) error {
@@ -164,9 +153,9 @@ func (s *Shard) decideTxn(o *op) error {
 		key, value := records[i].encode(s.encoder)
 		s.builder.Append(s.Now().UnixMilli(), key, value)
 	}
-	if s.builder.Size() > s.log.MaxBatchBytes() {
+	if err := s.checkStoredSize(s.measureBatch()); err != nil {
 		s.builder.Reset()
-		return s.failResponses(ClientError(protocol.ErrRecordListTooLarge))
+		return s.failResponses(err)
 	}
 	if err := s.appendNow(at.Offset, replica.InternalAppend{Verified: o.txn.Verified}); err != nil {
 		return s.failResponses(err)

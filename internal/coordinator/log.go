@@ -47,7 +47,7 @@ func ClientError(err error) error {
 		protocol.ErrNotEnoughReplicasAfterAppend, protocol.ErrRequestTimedOut:
 		return protocol.ErrCoordinatorNotAvailable
 	case protocol.ErrMessageTooLarge, protocol.ErrRecordListTooLarge, protocol.ErrInvalidFetchSize:
-		return protocol.ErrUnknownServerError
+		return protocol.Reject(protocol.ErrUnknownServerError, "The coordinator's log rejected a write: "+err.Error())
 	}
 	return err
 }

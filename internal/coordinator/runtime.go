@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Options configures a Runtime.
@@ -29,6 +30,8 @@ type Options struct {
 	New    func(*Shard) StateMachine
 	Now    func() time.Time // wall clock
 	Logger *slog.Logger
+	// Tenants, which may be nil, is notified of writes that are too large for the log.
+	Tenants *tenant.Ledger
 	// CommitTimeout is how long a response waits for its records to be replicated.
 	CommitTimeout func() time.Duration
 	Codec         record.Codec  // compression of appended batches

@@ -84,7 +84,9 @@ type rig struct {
 
 const topic = "__consumer_offsets"
 
-func newRig(t *testing.T, log coordinator.Log) *rig {
+func newRig(t *testing.T, log coordinator.Log) *rig { return newCompressingRig(t, log, record.None) }
+
+func newCompressingRig(t *testing.T, log coordinator.Log, codec record.Codec) *rig {
 	img, _, err := metadata.Empty().Apply([]metadata.Record{
 		&protocol.TopicRecord{Name: topic, TopicId: protocol.UUID{1}},
 		&protocol.PartitionRecord{
@@ -97,7 +99,7 @@ func newRig(t *testing.T, log coordinator.Log) *rig {
 	}
 	r := &rig{t: t, store: coordtest.Store(1, img), done: make(chan struct{}), tenants: tenant.NewLedger(nil)}
 	r.rt = coordinator.NewRuntime(coordinator.Options{
-		Topic: topic, Store: r.store,
+		Topic: topic, Store: r.store, Codec: codec, Tenants: r.tenants,
 		Log: func(int32) (coordinator.Log, error) { return log, nil },
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			r.machine = &counter{

@@ -11,6 +11,7 @@ import (
 
 // maxTenantWrite limits the records, other than tombstones, of one operation of a tenant, in bytes. Each record repeats
 // its group's ID, so they can be thousands of times larger than the request. Kafka limits an offset commit to one batch.
+// The largest record does not count, because a client cannot split it, and max.message.bytes limits it.
 const maxTenantWrite = 8 << 20
 
 // checkWriteSize returns POLICY_VIOLATION if the current operation may not write that many bytes.

@@ -41,7 +41,7 @@ type topicPolicy struct {
 func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topic) *topicPolicy {
 	configs := config.Inherited{
 		Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: broker,
-	}
+	}.Enforced()
 	policy := retention.TopicOf(metadata.IsInternal(t.Name), configs, broker)
 	// A deletion affects all replicas, so raising one broker's default must not remove the topic's protection.
 	shared := broker.WithoutPerBroker()

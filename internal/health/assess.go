@@ -121,8 +121,9 @@ func (a *assessor) addFault(f Fault) {
 		f.Kind = ControllerDown
 	}
 	c := a.cause(f.Kind)
-	// Each leader reports a slow follower, and each node the backup, and that is one fault.
-	if f.Kind != ReplicaSlow && f.Kind != BackupFailing || !c.brokers[f.Broker] {
+	// Each leader reports a slow follower, and each node the backup and the retention's hold, and that is one fault.
+	isReportedByMany := f.Kind == ReplicaSlow || f.Kind == BackupFailing || f.Kind == RetentionHeld
+	if !isReportedByMany || !c.brokers[f.Broker] {
 		c.subjects = append(c.subjects, f.Subject)
 	}
 	c.brokers[f.Broker] = true

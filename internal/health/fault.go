@@ -39,7 +39,9 @@ const (
 	ReplicaSlow           Kind = "replica-slow"    // a follower in the ISR holds up commits
 	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
 	NoEligibleLeader      Kind = "no-eligible-leader"
-	ClientLimit           Kind = "client-limit" // a limit keeps rejecting or delaying a client
+	ClientLimit           Kind = "client-limit"         // a limit keeps rejecting or delaying a client
+	DeadLettersBlocked    Kind = "dead-letters-blocked" // so a share group's delivery will stop
+	RetentionHeld         Kind = "retention-held"       // until an operator ends it, so the disks fill up
 	MirrorSourceDown      Kind = "mirror-source-unavailable"
 	MirrorIncomplete      Kind = "mirror-incomplete" // a topic, a partition, offsets or ACLs are not copied
 	MirrorLagging         Kind = "mirror-lagging"
@@ -172,6 +174,11 @@ var kindRules = []kindRule{
 	{kind: ReplicaLagging, status: Degraded, one: "%s has not caught up", many: "%s have not caught up"},
 	{kind: NoEligibleLeader, status: Critical, one: "no live replica is known to have all committed records"},
 	{kind: ClientLimit, status: Degraded, one: "clients keep reaching a limit of %s", many: "clients keep reaching limits of %s"},
+	{
+		kind: DeadLettersBlocked, status: Degraded,
+		one: "%s cannot write the dead letters of a share group", many: "%s cannot write the dead letters of share groups",
+	},
+	{kind: RetentionHeld, status: Degraded, one: "retention is suspended, so no old records are deleted"},
 	{kind: MirrorSourceDown, status: Degraded, one: "%s cannot use the source of a mirror", many: "%s cannot use the source of a mirror"},
 	{kind: MirrorIncomplete, status: Degraded, one: "a mirror does not copy everything"},
 	{kind: MirrorLagging, status: Degraded, one: "a mirror is behind its source, and is not catching up"},

@@ -18,6 +18,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // ImageVariable is set to "true" in Jocko's container image. It is not a config.
@@ -274,7 +275,7 @@ func (l *loader) readMountedFile(in *config.Input) (err error) {
 	}
 	in.FileName = findFile(append(l.bitnamiDirs(), l.Root+"/mnt/shared/config"), "server.properties")
 	if in.FileName != "" {
-		in.File, err = os.ReadFile(in.FileName)
+		in.File, err = textfile.Read(in.FileName)
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 var (
@@ -38,7 +38,7 @@ const secretsDir = "/etc/kafka/secrets"
 
 // readSecret returns a file's text without trailing line breaks, like the shell's $(cat path).
 func readSecret(variable, path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", variable, err)
 	}

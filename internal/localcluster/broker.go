@@ -143,7 +143,9 @@ func (b *Broker) watch(run *node.Running) {
 // newEnv returns the environment for one run, and its kill switch if it has one.
 func (b *Broker) newEnv() (node.Env, *killSwitch) {
 	o := &b.cluster.options
-	env := node.Env{FS: o.FS, Logger: o.Logger, FirstUsers: o.Users, DialSource: b.cluster.Dial, Faults: o.Faults}
+	env := node.Env{
+		FS: o.FS, Logger: o.Logger, FirstUsers: o.Users, DialSource: b.cluster.Dial, Faults: o.Faults, ForgetsProtections: true,
+	}
 	if o.Presence != nil {
 		env.Presence = &presence.Reporter{Tracker: o.Presence, IsKilled: b.IsKilled}
 	}

@@ -40,8 +40,10 @@ func CollisionKey(name string) string { return strings.ReplaceAll(name, ".", "_"
 // TransactionTopic is the transaction coordinator's topic.
 const TransactionTopic = "__transaction_state"
 
+// ShareStateTopic is the share coordinator's topic.
+const ShareStateTopic = "__share_group_state"
+
 // IsInternal reports whether name is a coordinator's internal topic.
 func IsInternal(name string) bool {
-	return name == "__consumer_offsets" || name == TransactionTopic ||
-		name == "__share_group_state"
+	return name == "__consumer_offsets" || name == TransactionTopic || name == ShareStateTopic
 }

@@ -172,7 +172,7 @@ var (
 		"Connections whose reads are paused until request memory is available.")
 	TenantRejections = requests.counter("jocko_tenant_rejections_total", "",
 		"Times a limit acted on a client: request_memory, request_size, connections, pattern_size, metadata_writes, "+
-			"sessions, configs or producers. The log names the user.", "limit")
+			"sessions, configs, producers or coordinator_writes. The log names the user.", "limit")
 	ProducerEvictions = requests.counter("jocko_producer_evictions_total", "",
 		"Idle producer IDs that partitions forgot early because of producer.state.max.bytes.")
 	PurgatoryRequests = requests.gauge("jocko_purgatory_requests",

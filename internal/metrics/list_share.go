@@ -22,5 +22,5 @@ var (
 	ShareDeletedUndelivered = shareGroups.counter("jocko_share_deleted_records_total", "",
 		"Offsets that a share group skipped because retention or DeleteRecords removed them before their delivery was complete.")
 	ShareDeadLetters = shareGroups.counter("jocko_share_dead_letters_total", "",
-		"Records for dead-letter queues, by result: written, or dropped because the queue is misconfigured.", "result")
+		"Records for dead-letter queues, by result: written, or dropped because the group no longer has a queue.", "result")
 )

@@ -194,6 +194,14 @@ func describeAhead(groups []string) []string {
 		"and the source's offsets are copied again; if a group has moved to this cluster, start its consumers or use --exclude-group"}
 }
 
+func describeRewound(groups []string) []string {
+	if len(groups) == 0 {
+		return nil
+	}
+	return []string{"these idle groups have committed higher offsets in this cluster than in the source, as after a test; " +
+		"they resume at the source's offsets, so that they skip no record: " + health.Abbreviate(groups, maxListed)}
+}
+
 // strandedGroups are the groups with unread records that this cluster has deleted and the source retains, by topic.
 type strandedGroups map[string][]string
 
@@ -260,10 +268,29 @@ func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.C
 			})
 		}
 		if len(req.Offsets) > 0 {
+			req.Unread = listUnread(req.Offsets, groups[id].offsets, local)
 			requests = append(requests, req)
 		}
 	}
 	return requests, result
+}
+
+// listUnread returns the partitions in which a group has no offset in the source, of the topics in copied, which is sorted.
+func listUnread(copied []protocol.CopyGroupOffsetsRequestOffset, theirs sourceOffsets, local *inspection) (unread []protocol.CopyGroupOffsetsRequestUnread) {
+	for i, o := range copied {
+		if i > 0 && copied[i-1].TopicId == o.TopicId {
+			continue
+		}
+		for _, partition := range local.img.TopicByID(o.TopicId).Partitions {
+			tp := protocol.TopicPartition{Topic: o.Topic, Partition: partition.ID}
+			if _, isRead := theirs[tp]; !isRead && local.partitions[tp] != nil {
+				unread = append(unread, protocol.CopyGroupOffsetsRequestUnread{
+					Topic: o.Topic, TopicId: o.TopicId, Partition: partition.ID, StartOffset: local.partitions[tp].Start,
+				})
+			}
+		}
+	}
+	return unread
 }
 
 // awaitsAdoption reports whether a partition has only its own records, which may yet turn out to differ from the source's.
@@ -271,8 +298,9 @@ func awaitsAdoption(r *protocol.MirroredTopicRecord, p *protocol.InspectMirrorRe
 	return !r.Promoting && !p.IsVerified && p.Start < p.End && int(p.Partition) < len(r.FirstOffsets) && p.End == r.FirstOffsets[p.Partition]
 }
 
-// copyOffsets stores the groups' offsets in the inspected partitions. One group's failure does not stop the others.
-func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *inspection) (copiedOffsets, error) {
+// copyOffsets stores the groups' offsets in the inspected partitions. One group's failure does not stop the others. With
+// rewindsIdle, it also replaces the offsets of the groups that are ahead.
+func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *inspection, rewindsIdle bool) (copiedOffsets, error) {
 	requests, result := planOffsets(groups, local)
 	if len(requests) > 0 && local.img.Topic(group.Topic) == nil {
 		if err := l.CreateOffsetsTopic(ctx); err != nil {
@@ -287,6 +315,7 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 		if failures.Load() > maxConcurrency { // a coordinator is down, and each of its groups would take callTimeout
 			break
 		}
+		req.IsFailover = rewindsIdle
 		g.Go(func() error {
 			resp, err := SendOffsets(ctx, l.Store, l.Nodes, req)
 			if errors.Is(err, protocol.ErrGroupIdNotFound) {

@@ -381,11 +381,12 @@ func (p *promotion) force(ctx context.Context) error {
 }
 
 func describeOffsetsAge(at time.Time) string {
-	age := "before the controller was elected"
-	if !at.IsZero() {
-		age = config.HumanDuration(time.Since(at)) + " ago"
+	const text = "group offsets were last read from the source %s, so consumers will repeat the records that they have processed since then"
+	if at.IsZero() {
+		return fmt.Sprintf(text, "before the controller was elected") +
+			"; a group that has been tested in this cluster with its real ID keeps the offsets of that test, so move it back with `jocko group seek`"
 	}
-	return "group offsets were last read from the source " + age + ", so consumers will repeat the records that they have processed since then"
+	return fmt.Sprintf(text, config.HumanDuration(time.Since(at))+" ago")
 }
 
 // finish copies the offsets and makes the topics writable.
@@ -398,13 +399,24 @@ func (p *promotion) finish(ctx context.Context) error {
 	if p.req.DryRun {
 		_, planned := planOffsets(p.theirs.groups, p.local)
 		p.CappedOffsets = planned.capped
-		p.Notes = append(p.Notes, describeAhead(p.state.Load().groupsAhead)...)
+		if p.req.Force { // otherwise they are blockers
+			p.Notes = append(p.Notes, describeRewound(p.state.Load().groupsAhead)...)
+		}
 		if err := p.state.Load().groupProblem.err; err != nil && !slices.Contains(p.Notes, err.Error()) {
 			p.Notes = append(p.Notes, err.Error())
 		}
 		return nil
 	}
-	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local)
+	copied, err := p.copyOffsets(ctx, p.theirs.groups, p.local, false)
+	if len(copied.ahead) > 0 && !p.req.Force { // The group's last member has left since checkCopied.
+		p.response = response{Blockers: describeAhead(copied.ahead)}
+		return nil
+	}
+	if ahead := copied.ahead; len(ahead) > 0 {
+		copied, err = p.copyOffsets(ctx, p.theirs.groups, p.local, true)
+		// A coordinator of version 1.0 rewinds no group.
+		p.Notes = append(p.Notes, describeRewound(slices.DeleteFunc(ahead, func(id string) bool { return slices.Contains(copied.ahead, id) }))...)
+	}
 	if err != nil && p.req.Force { // one group must not prevent a failover
 		p.Notes = append(p.Notes, err.Error())
 		err = nil

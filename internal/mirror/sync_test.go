@@ -77,6 +77,49 @@ func TestGroupOffsetsFollow(t *testing.T) {
 	})
 }
 
+// A consumer was tried on the copy with its real group ID, and the source is lost before the group has read those records.
+func TestFailoverRewindsGroupThatIsAhead(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 1)
+		source.produce("t", "a", "b", "c", "d")
+		source.commit("tried", "t", 1)
+		source.commit("moved", "t", 1)
+		source.setShareStart("t", 1)
+		local.mirror(source)
+		local.commit("tried", "t", 4)
+		local.commit("moved", "t", 3)
+		local.newClient(kgo.ConsumerGroup("moved"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
+		trial := local.newWorker("t")
+		expect(t, "jobs of the trial", local.drain(trial), "[b c d]")
+		trial.Close()
+		settle()
+		source.Stop()
+		expectText(t, local.do(protocol.MirrorPromote, force).Notes, "so that they skip no record: tried, workers")
+		expect(t, "the idle group", local.committed("tried", "t").At, 1)
+		expect(t, "the active group", local.committed("moved", "t").At, 3)
+		expect(t, "jobs after the failover", local.drain(local.newWorker("t")), "[b c d]")
+	})
+}
+
+func TestTrialInPartitionWithoutSourceOffset(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.CreateTopic("t", 2)
+		source.produce("t", "a")
+		source.must(source.newClient().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: 1}).FirstErr())
+		source.commit("tried", "t", 1)
+		local.mirror(source)
+		var trial kadm.Offsets
+		trial.AddOffset("t", 1, 1, -1)
+		local.must(local.adm.CommitAllOffsets(t.Context(), "tried", trial))
+		local.expectBlocked("higher offsets in this cluster than in the source: tried")
+		source.Stop()
+		local.do(protocol.MirrorPromote, force)
+		offsets, err := local.adm.FetchOffsets(t.Context(), "tried")
+		local.must(err)
+		expect(t, "offsets", fmt.Sprint(offsets["t"][0].At, offsets["t"][1].At), "1 0")
+	})
+}
+
 func (s *side) callRegistry(method, path, body string) string {
 	s.t.Helper()
 	req, err := http.NewRequest(method, s.SchemaRegistryURL()+path, strings.NewReader(body))

@@ -131,7 +131,7 @@ func (s *syncer) sync(ctx context.Context) (*sourceView, error) {
 	next.groups, readErr = readGroups(ctx, set, view, s.listIntact(view, topics), previous.groups)
 	local := s.inspect(ctx, topics, false)
 	next.stranded = findStranded(next.groups, local, false)
-	copied, copyErr := s.copyOffsets(ctx, next.groups, local)
+	copied, copyErr := s.copyOffsets(ctx, next.groups, local, false)
 	next.groupsAhead = copied.ahead
 	next.groupProblem = previous.groupProblem.update(cmp.Or(readErr, copyErr))
 	if next.groupProblem.err == nil {

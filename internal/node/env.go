@@ -78,6 +78,9 @@ type Env struct {
 	// SkipControlledShutdown stops the node without transferring its partitions or its role in the metadata quorum. It
 	// is for a cluster whose nodes all stop at once.
 	SkipControlledShutdown bool
+	// ForgetsProtections keeps the node from remembering the configs that protect records and restrict access. It is for development
+	// and tests, whose options change from run to run. The protections of an earlier run without it still apply.
+	ForgetsProtections bool
 	// Observe, if not nil, exposes the node's metadata and replicas to a simulation. It is called once, before the
 	// first image is published, so it may subscribe.
 	Observe func(*metadata.Store, *replica.Replicas)

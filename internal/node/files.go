@@ -2,9 +2,15 @@ package node
 
 import "github.com/travisjeffery/jocko/internal/config"
 
-// The file descriptor limit is often only 1,024. At most a quarter of it goes to cached log files. Another quarter
-// is reserved for the broker's other needs, so that client connections cannot cut it off from its disks and from
-// other brokers.
+// This file divides the file descriptor limit, which is often only 1,024:
+//
+//   - Cached log files get at most a quarter.
+//   - Another quarter is a reserve, so that client connections cannot cut the broker off from its disks and from other brokers.
+//     Unauthenticated peers get at most 1/8 of the limit, replica fetchers 1/16 and flushes 1/32. The last 1/32 is for checkpoints,
+//     the metadata log and the other connections between nodes.
+//   - Clients get the rest.
+//
+// A limit of 0 is unknown, and bounds nothing.
 
 // maxLogFiles returns the number of log files that may be kept open.
 func maxLogFiles(fdLimit int, l config.Lookup) int {
@@ -30,4 +36,17 @@ func unauthenticatedPeers(fdLimit, most int) int {
 		return most
 	}
 	return min(most, max(fdLimit/24, 1))
+}
+
+// fetchDescriptors returns the number of descriptors for the connections of replica fetchers, from and to this broker; 0 means unlimited.
+func fetchDescriptors(fdLimit int) int { return shareOfDescriptors(fdLimit, 16) }
+
+// flushDescriptors returns the number of descriptors for the concurrent flushes of all log dirs; 0 means unlimited.
+func flushDescriptors(fdLimit int) int { return shareOfDescriptors(fdLimit, 32) }
+
+func shareOfDescriptors(fdLimit, divisor int) int {
+	if fdLimit <= 0 {
+		return 0
+	}
+	return max(fdLimit/divisor, 1)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) checkImported(dirs []commitlog.Contents) error {
 // package installs.
 func (n *Node) checkImportedConfig() error {
 	path := filepath.Join(n.metadataDir(), config.ImportedFile)
-	file, err := vfs.ReadFile(n.env.FS, path)
+	file, err := textfile.Decode(vfs.ReadFile(n.env.FS, path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

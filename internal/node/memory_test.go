@@ -83,7 +83,7 @@ func TestSetMemoryLimit(t *testing.T) {
 }
 
 func TestReplicationLimits(t *testing.T) {
-	got := replicationLimits(128<<20, config.Map{"replica.fetch.wait.max.ms": "0", "replica.fetch.max.bytes": "0"})
+	got := replicationLimits(128<<20, 0, config.Map{"replica.fetch.wait.max.ms": "0", "replica.fetch.max.bytes": "0"})
 	if got.Wait.Milliseconds() != 1 || got.PartitionBytes != 1 || got.BytesPerLeader != 4<<20 {
 		t.Errorf("got %+v, want 1 ms, 1 byte per partition and 4 MiB per leader", got)
 	}

@@ -203,6 +203,7 @@ func (n *Node) openLogs(comps *components) error {
 		NodeID:             int32(idForDirs(n)),
 		RecoveryThreads:    config.NumRecoveryThreadsPerDataDir.In(cfg),
 		MaxOpenFiles:       maxLogFiles(n.env.Files, cfg),
+		MaxFlushes:         flushDescriptors(n.env.Files),
 		RetentionInterval:  config.LogRetentionCheckIntervalMs.In(cfg),
 		CheckpointInterval: config.ReplicaHighWatermarkCheckpointIntervalMs.In(cfg),
 		ProducerExpiry:     config.ProducerIDExpirationMs.In(cfg),

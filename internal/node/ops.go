@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/hostcheck"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/server"
@@ -25,7 +28,7 @@ func (n *Node) serveOps(comps *components) error {
 	opt := ops.Options{
 		Listen: n.env.Listen, Metrics: n.metrics.Handler(), Exporter: n.metrics.ExporterHandler(n.describeCluster), Ready: n.CheckReady,
 		Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger, Mount: n.env.Mount,
-		MaxConnections: unauthenticatedPeers(n.env.Files, 256), Reporter: n.newReporter(),
+		MaxConnections: unauthenticatedPeers(n.env.Files, 256), Reporter: n.newReporter(), Hosts: n.newHostRule(),
 	}
 	if err := n.secureOps(comps, &opt); err != nil {
 		return err
@@ -54,6 +57,19 @@ func (n *Node) serveOps(comps *components) error {
 	n.addIPv6Loopback(n.ops.Addr(), n.ops.AddAddress)
 	comps.add("admin", n.ops.Run, nil)
 	return n.recordAdminAddress(addr)
+}
+
+// newHostRule returns the host names that the node's HTTP ports accept on loopback.
+func (n *Node) newHostRule() hostcheck.Rule {
+	hosts := slices.Clone(config.ConsoleAllowedHosts.In(n.static))
+	for _, e := range n.endpoints.Advertised {
+		host := e.Host
+		if host == "" || net.ParseIP(host).IsUnspecified() { // The listener advertises the host's name. If that is unknown, the node fails to start later.
+			host, _ = os.Hostname()
+		}
+		hosts = append(hosts, host)
+	}
+	return hostcheck.Rule{Hosts: hosts, Setting: "the broker config " + config.ConsoleAllowedHosts.Name}
 }
 
 const (

@@ -21,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -61,7 +62,7 @@ func (p *peers) credentials() (rpc.Credentials, error) {
 		}
 		return p.derived, p.derived.Set(p.secrets...)
 	}
-	read := func(path string) ([]byte, error) { return vfs.ReadFile(p.n.env.FS, path) }
+	read := func(path string) ([]byte, error) { return textfile.Decode(vfs.ReadFile(p.n.env.FS, path)) }
 	return rpc.FromFiles(files, read, p.n.env.Now, p.n.env.Logger)
 }
 

@@ -11,13 +11,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
 	// firstProvisionTimeout bounds the attempt that precedes the client listeners. The broker may already lead
 	// partitions, whose clients are waiting.
 	firstProvisionTimeout = 10 * time.Second
+	// leaderWait is how long a starting broker waits for partitions to get leaders. It leaves time for the rest of that attempt.
+	leaderWait = 3 * time.Second
 	// The bounds of the delay between later rounds. The upper one is for schemas, which change without the metadata.
 	minProvisionInterval = time.Second
 	maxProvisionInterval = time.Minute
@@ -46,6 +50,34 @@ func (n *Node) DeclareSettings(ctx context.Context, digests map[string]string, a
 // LastAppliedDigest is controller.LastAppliedDigest in this node's image, for a Provisioner.
 func (n *Node) LastAppliedDigest(key string) string {
 	return controller.LastAppliedDigest(n.Image(), key)
+}
+
+// TopicsWithRecords returns those of the topics that have records, for a Provisioner. A topic counts as having records if one of
+// its leaders does not respond within leaderWait.
+func (n *Node) TopicsWithRecords(ctx context.Context, topics []string) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	var withRecords map[string]bool
+	_ = rpc.Retry(ctx, func() (retry bool, _ error) { // after a timeout, the last attempt's result stands
+		img := n.Image()
+		withRecords = make(map[string]bool)
+		var queries []lag.Query
+		for _, name := range topics {
+			if topic := img.Topic(name); topic != nil {
+				for _, p := range topic.Partitions {
+					queries = append(queries, lag.Query{Topic: name, Partition: p.ID, AgeOffset: lag.Unknown})
+				}
+			}
+		}
+		for i, end := range n.lag.Load().RequestEnds(ctx, img, queries) {
+			if end.Err != nil || end.Offset > end.Start {
+				withRecords[queries[i].Topic] = true
+			}
+			retry = retry || end.Err != nil
+		}
+		return retry, nil
+	})
+	return withRecords
 }
 
 // provision makes the first attempt to apply the declared resources, and returns the component that continues, or nil.

@@ -125,6 +125,7 @@ func (n *Node) registration() (b metadata.Broker, err error) {
 	if config.DeletesEarly(n.static) {
 		b.Features = []metadata.SupportedFeature{{Name: metadata.EarlyDeletionFeature}}
 	}
+	b.Features = append(b.Features, n.describeProtections()...)
 	b.Listeners, err = n.advertised()
 	return b, err
 }

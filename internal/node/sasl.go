@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // authentication is a node's SASL configuration.
@@ -31,7 +31,7 @@ func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
 		}
 		s, err := sasl.NewServer(ctx, n.static, e.Name, sasl.Options{
 			Tokens: n.sasl.tokens, Passwords: passwords, Replays: replays,
-			Now: n.env.Now, Dial: n.env.Dial, ReadFile: os.ReadFile, Logger: n.env.Logger,
+			Now: n.env.Now, Dial: n.env.Dial, ReadFile: textfile.Read, Logger: n.env.Logger,
 		})
 		if err != nil {
 			return fmt.Errorf("listener %s: %w", e.Name, err)
@@ -61,7 +61,7 @@ func loadFirstUsers(cfg config.Lookup, others map[string]string) (credentials []
 		return nil, fmt.Errorf("%s is set, but %s is not", config.SASLBootstrapUser.Name,
 			config.SASLBootstrapPasswordFile.Name)
 	case path != "":
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", config.SASLBootstrapPasswordFile.Name, err)
 		}

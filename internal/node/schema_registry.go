@@ -50,11 +50,12 @@ func (n *Node) bindRegistry(comps *components) error {
 		return fmt.Errorf("%s: %q is neither a port nor host:port", config.SchemaRegistryListener.Name, addr)
 	}
 	security := registry.Security{SASL: n.sasl.servers[listener.Name], TLS: n.certs.byName[listener.Name]}
-	handler := sync.OnceValue(func() http.Handler { return n.registry.Handler(security) }) // the registry is created later
+	handler := sync.OnceValue(func() http.Handler { return n.registry.Handler(security, n.newHostRule()) }) // the registry is created later
 	opt := ops.Options{
 		Addr: addr, AddrName: config.SchemaRegistryListener.Name, Name: registry.ListenerName, Listen: n.env.Listen,
 		Handler:        http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) }),
 		MaxConnections: unauthenticatedPeers(n.env.Files, maxRegistryConnections), Reporter: n.newReporter(), Log: n.env.Logger,
+		HasLogin: security.SASL != nil, Hosts: n.newHostRule(),
 	}
 	if security.TLS != nil {
 		opt.TLS = security.TLS.TLSConfig()

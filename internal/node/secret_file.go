@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -23,7 +24,7 @@ type secretFile struct {
 
 // load reads and applies the file at startup.
 func (f *secretFile) load() error {
-	contents, err := vfs.ReadFile(f.fs, f.path)
+	contents, err := textfile.Decode(vfs.ReadFile(f.fs, f.path))
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.key, err)
 	}
@@ -37,7 +38,7 @@ func (f *secretFile) load() error {
 // reload applies new contents once two consecutive polls have seen them: half of a file that is being written is
 // also a valid list of secrets.
 func (f *secretFile) reload() {
-	contents, err := vfs.ReadFile(f.fs, f.path)
+	contents, err := textfile.Decode(vfs.ReadFile(f.fs, f.path))
 	if err == nil {
 		stable := bytes.Equal(contents, f.seen)
 		f.seen = contents

@@ -70,6 +70,12 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.catchUp(ctx, comps); err != nil {
 		return err
 	}
+	if err := n.holdRetentionAfterLoss(ctx); err != nil {
+		return err
+	}
+	if err := n.checkProtections(); err != nil {
+		return err
+	}
 	if err := n.finishImport(); err != nil {
 		return err
 	}
@@ -308,6 +314,11 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 			return err
 		}
 		n.peers.awaitBootstrapBrokers(ctx)
+		if n.isEmptyBroker() { // It may have been the first node of a new cluster to register.
+			if err := n.checkProtectionsOfCluster(); err != nil {
+				return err
+			}
+		}
 	}
 	if n.peers == nil {
 		comps.add("cordoned log dirs", n.reportCordon, nil)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tenant"
@@ -89,6 +90,27 @@ func TestWaitingRequestEndsItsTurn(t *testing.T) {
 			if pass.Waited {
 				t.Errorf("%v keeps its turn while it waits", request.Key())
 			}
+		}
+	})
+}
+
+// The limit on one request's writes does not apply to a group's record, which no client can split.
+func TestTenantsGroupMayExceedLimitOfRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := runTenants(t, config.Map{"message.max.bytes": "20000000"})
+		bob := n.dialAs(t, "bob")
+		join := &protocol.JoinGroupRequest{
+			GroupId: "g", SessionTimeoutMs: 30_000, RebalanceTimeoutMs: 30_000, ProtocolType: "custom",
+			Protocols: []protocol.JoinGroupRequestProtocol{{Name: "p", Metadata: make([]byte, 5<<20)}},
+		}
+		join.MemberId = call[*protocol.JoinGroupResponse](bob, join).MemberId
+		synced := call[*protocol.SyncGroupResponse](bob, &protocol.SyncGroupRequest{
+			GroupId: "g", MemberId: join.MemberId, GenerationId: call[*protocol.JoinGroupResponse](bob, join).GenerationId,
+			ProtocolType: new("custom"), ProtocolName: new("p"),
+			Assignments: []protocol.SyncGroupRequestAssignment{{MemberId: join.MemberId, Assignment: make([]byte, 5<<20)}},
+		})
+		if synced.ErrorCode != 0 || len(synced.Assignment) != 5<<20 {
+			t.Errorf("got %v and an assignment of %d bytes", protocol.Error(synced.ErrorCode), len(synced.Assignment))
 		}
 	})
 }

@@ -17,11 +17,13 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/hostcheck"
 )
 
 const (
@@ -51,6 +53,10 @@ type Options struct {
 	// replaces ListenerName.
 	Handler http.Handler
 	Name    string
+	// HasLogin means that Handler requires credentials, which a web page does not have.
+	HasLogin bool
+	// Hosts applies to an endpoint on loopback that has neither TLS nor a login. The host of Addr is always accepted.
+	Hosts hostcheck.Rule
 	// MaxConnections limits the connections without credentials; default 256. Half as many more may have credentials.
 	MaxConnections int
 	Reporter       *admission.Reporter // may be nil
@@ -77,7 +83,6 @@ func Listen(opt Options) (*Server, error) {
 		opt:     opt,
 		limiter: newLimiter(opt),
 		http: &http.Server{
-			Handler:           handler(opt),
 			ConnContext:       withConn,
 			ConnState:         refundIdle,
 			ReadTimeout:       readTimeout,
@@ -91,7 +96,19 @@ func Listen(opt Options) (*Server, error) {
 	if err := s.AddAddress(opt.Addr); err != nil {
 		return nil, fmt.Errorf("%s %s: %w", cmp.Or(opt.AddrName, "admin.listener"), opt.Addr, err)
 	}
+	s.http.Handler = guardHost(opt, s.Addr(), handler(opt))
 	return s, nil
+}
+
+// guardHost adds the check of the Host header if only its loopback address protects the endpoint. Other endpoints are reached
+// under names that the node cannot know, such as that of a Kubernetes service. With TLS, a browser checks the name itself.
+func guardHost(opt Options, bound net.Addr, next http.Handler) http.Handler {
+	ip := net.ParseIP(hostcheck.Name(bound.String()))
+	if !ip.IsLoopback() || opt.TLS != nil || opt.HasLogin || opt.Credentials != nil {
+		return next
+	}
+	opt.Hosts.Hosts = append(slices.Clone(opt.Hosts.Hosts), opt.Addr)
+	return opt.Hosts.Guard(next)
 }
 
 // AddAddress makes the endpoint serve addr (host:port) too, within the same limits. It must be called before Run. If

@@ -15,7 +15,10 @@ type CopyGroupOffsetsRequest struct {
 	OffsetsPartition int32                             // v0+, tag 1
 	LogStarts        []CopyGroupOffsetsRequestLogStart // v0+, tag 2
 	// A group with a copied offset in a topic also receives LogStarts where it has none, because its first commit may be lost.
+	// With Offsets, it instead replaces the higher offsets that a group without members has committed in this cluster.
 	IsFailover bool // v0+, tag 3
+	// The other partitions of the topics in Offsets. The source has no offset there, so a local one beyond the start is ahead.
+	Unread []CopyGroupOffsetsRequestUnread // v0+, tag 4
 }
 
 // Default sets every field to Kafka's default.
@@ -68,6 +71,9 @@ func (m *CopyGroupOffsetsRequest) encode(e *Encoder, version int16) {
 	if m.IsFailover {
 		tags++
 	}
+	if len(m.Unread) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.IsShareGroup {
 		at := e.beginTag(0)
@@ -92,6 +98,14 @@ func (m *CopyGroupOffsetsRequest) encode(e *Encoder, version int16) {
 		e.Bool(m.IsFailover)
 		e.endTag(at)
 	}
+	if len(m.Unread) > 0 {
+		at := e.beginTag(4)
+		e.arrayLen(true, len(m.Unread), false)
+		for i := range m.Unread {
+			m.Unread[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *CopyGroupOffsetsRequest) decode(d *Decoder, version int16) {
@@ -102,6 +116,7 @@ func (m *CopyGroupOffsetsRequest) decode(d *Decoder, version int16) {
 	m.OffsetsPartition = 0
 	m.LogStarts = m.LogStarts[:0]
 	m.IsFailover = false
+	m.Unread = m.Unread[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -113,6 +128,8 @@ func (m *CopyGroupOffsetsRequest) decode(d *Decoder, version int16) {
 			m.LogStarts = decodeStructs(d, m.LogStarts, d.arrayLen(true, false, 30), version)
 		case tag == 3:
 			m.IsFailover = d.Bool()
+		case tag == 4:
+			m.Unread = decodeStructs(d, m.Unread, d.arrayLen(true, false, 30), version)
 		default:
 			d.skipRest()
 		}
@@ -178,6 +195,35 @@ func (m *CopyGroupOffsetsRequestLogStart) decode(d *Decoder, _ int16) {
 	m.TopicId = d.UUID()
 	m.Partition = d.Int32()
 	m.Offset = d.Int64()
+	d.skipTags()
+}
+
+// CopyGroupOffsetsRequestUnread is part of CopyGroupOffsetsRequest.
+type CopyGroupOffsetsRequestUnread struct {
+	Topic       string // v0+
+	TopicId     UUID   // v0+
+	Partition   int32  // v0+
+	StartOffset int64  // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *CopyGroupOffsetsRequestUnread) Default() {
+	*m = CopyGroupOffsetsRequestUnread{}
+}
+
+func (m *CopyGroupOffsetsRequestUnread) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.UUID(m.TopicId)
+	e.Int32(m.Partition)
+	e.Int64(m.StartOffset)
+	e.UVarint(0)
+}
+
+func (m *CopyGroupOffsetsRequestUnread) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.TopicId = d.UUID()
+	m.Partition = d.Int32()
+	m.StartOffset = d.Int64()
 	d.skipTags()
 }
 

@@ -149,10 +149,18 @@ func TestCorruptSealedSegmentIsRejected(t *testing.T) {
 	}
 }
 
+// A log that lacks its end is corrupt after a clean stop, and torn after a crash.
 func TestTruncatedLog(t *testing.T) {
 	m := memory(t)
 	writeLog(t, options(m, testDir), m, -1)
 	name, b := file(t, m, ".wal")
+	for _, size := range []int{len(b) - 1, len(b) - 200, segmentHeader, 0} {
+		_, err := openCorrupted(t, m, name, func(f vfs.File) error { return f.Truncate(int64(size)) })
+		if !errors.Is(err, ErrCorrupt) {
+			t.Errorf("%d of %d bytes after a clean stop: got %v, want ErrCorrupt", size, len(b), err)
+		}
+	}
+	ok(t, errors.Join(m.Remove(testDir+"/"+cleanStopFile), m.SyncDir(testDir)))
 	for removed := 1; removed < 200; removed += 7 {
 		got, err := openCorrupted(t, m, name, func(f vfs.File) error {
 			return f.Truncate(int64(len(b) - removed))

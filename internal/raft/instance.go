@@ -13,6 +13,7 @@ import (
 type instance struct {
 	successorDeadline atomic.Pointer[time.Time] // see successorTimeout
 
+	id         hraft.ServerID
 	storage    *storage
 	raft       *hraft.Raft
 	link       *link
@@ -53,7 +54,7 @@ func (n *Node) config(leadership chan bool) *hraft.Config {
 func (n *Node) startInstance(s *storage) (_ *instance, err error) {
 	// Raft blocks when the leadership channel is full, so buffer the changes that occur during a callback.
 	i := &instance{
-		storage: s, standalone: n.opt.Transport == nil, leadership: make(chan bool, 64),
+		id: n.id, storage: s, standalone: n.opt.Transport == nil, leadership: make(chan bool, 64),
 		startedAt: time.Now(), tickNow: make(chan struct{}, 1),
 	}
 	defer func() {
@@ -61,6 +62,9 @@ func (n *Node) startInstance(s *storage) (_ *instance, err error) {
 			err = errors.Join(err, i.close())
 		}
 	}()
+	if err := s.forgetCleanStop(); err != nil {
+		return nil, err
+	}
 	if err := n.connect(i); err != nil {
 		return nil, err
 	}
@@ -175,9 +179,12 @@ func (i *instance) drain() {
 func (i *instance) close() error {
 	var err error
 	if i.raft != nil {
+		hasOnlyCopy := isSoleVoter(i.servers(), i.id)
 		i.drain()
 		close(i.link.stopping)
-		err = i.raft.Shutdown().Error()
+		if err = i.raft.Shutdown().Error(); err == nil && hasOnlyCopy {
+			err = i.storage.markCleanStop()
+		}
 	}
 	if i.link != nil {
 		err = errors.Join(err, i.link.Close())

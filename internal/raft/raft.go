@@ -116,6 +116,7 @@ type Node struct {
 	opt          Options
 	id           hraft.ServerID
 	fsm          *fsm
+	hasLostEnd   bool
 	onLeadership []func(leader bool, term uint64)
 
 	closing chan struct{}
@@ -151,11 +152,11 @@ func Open(o Options) (*Node, error) {
 		done:    make(chan error, 1),
 	}
 	n.fsm.applied = o.OnApplied
-	s, err := n.openStorage()
+	s, err := n.openStorage(false)
 	if err != nil {
 		return nil, err
 	}
-	n.storage = s
+	n.storage, n.hasLostEnd = s, s.hasLostEnd
 	if n.id, err = s.serverID(o.DirectoryID); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -365,7 +366,7 @@ func (n *Node) hasSpace() bool {
 }
 
 func (n *Node) tryReopen() (*instance, error) {
-	s, err := n.openStorage()
+	s, err := n.openStorage(true)
 	if err != nil {
 		return nil, err
 	}
@@ -373,9 +374,9 @@ func (n *Node) tryReopen() (*instance, error) {
 }
 
 // openStorage opens the storage and applies what is committed and not yet in the image.
-func (n *Node) openStorage() (*storage, error) {
+func (n *Node) openStorage(isReopened bool) (*storage, error) {
 	s, err := openStorage(storageOptions{
-		fs: n.opt.FS, dir: n.opt.Dir, log: n.opt.Log,
+		fs: n.opt.FS, dir: n.opt.Dir, log: n.opt.Log, isReopened: isReopened,
 		segmentBytes: n.opt.SegmentBytes, snapshotBytes: n.opt.SnapshotBytes, trailingEntries: n.opt.TrailingEntries,
 	})
 	if err != nil {

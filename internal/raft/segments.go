@@ -209,6 +209,9 @@ func repairTail(s *storage, table *segmentTable) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	if err := s.checkCleanStop(last); err != nil {
+		return err
+	}
 	if end < len(b) {
 		if err := truncateTail(s, name, int64(end), len(b)); err != nil {
 			return err
@@ -230,6 +233,11 @@ func repairTail(s *storage, table *segmentTable) error {
 func truncateTail(s *storage, name string, end int64, size int) error {
 	s.log.Info("truncating torn append in metadata log", "file", name, "bytes",
 		int64(size)-end)
+	if !s.isReopened {
+		if err := s.markLostEnd(); err != nil {
+			return err
+		}
+	}
 	f, err := s.fs.OpenWrite(name)
 	if err != nil {
 		return err

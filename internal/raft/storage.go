@@ -46,6 +46,9 @@ type storage struct {
 	logs  *logStore
 	snaps *snapshotStore
 
+	isReopened bool // see storageOptions
+	hasLostEnd bool // see Node.HasLostEnd
+
 	running atomic.Bool // callers are Raft's goroutines
 	writing stopwatch   // times log and vote writes on Raft's main goroutine; excludes snapshots
 	failure atomic.Pointer[error]
@@ -59,12 +62,13 @@ type storageOptions struct {
 	segmentBytes    int
 	snapshotBytes   int64  // bytes of entries after which a snapshot is requested
 	trailingEntries uint64 // Options.TrailingEntries
+	isReopened      bool   // this process has had the storage open before, so a torn append is one that has failed
 }
 
 // openStorage opens or creates the directory and repairs incomplete writes left by a crash.
 func openStorage(o storageOptions) (_ *storage, err error) {
 	o.fs = vfs.NewRetrying(vfs.Private(o.fs), o.log)
-	s := &storage{fs: o.fs, dir: o.dir, log: o.log, failed: make(chan error, 1)}
+	s := &storage{fs: o.fs, dir: o.dir, log: o.log, isReopened: o.isReopened, failed: make(chan error, 1)}
 	if err := s.makeDir(); err != nil {
 		return nil, err
 	}
@@ -97,6 +101,9 @@ func openStorage(o storageOptions) (_ *storage, err error) {
 	}
 	if s.logs, err = openLogStore(s, w, o); err != nil {
 		return nil, errors.Join(err, w.Close())
+	}
+	if err := s.checkEnd(); err != nil {
+		return nil, err
 	}
 	s.snaps, err = openSnapshotStore(s)
 	return s, err

@@ -90,9 +90,9 @@ func (c *call) testCompatibility() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var l level
+	var l checkedLevel
 	versions, err := view(c, func(s *state) ([]*version, error) {
-		l = s.effectiveConfig(c.subject).level()
+		l = s.findCheckedLevel(c.subject)
 		live := liveOnly.filter(s.subjects[c.subject])
 		if c.version == 0 || c.version == latest && len(live) == 0 {
 			return l.selectVersions(live), nil
@@ -114,11 +114,11 @@ func (c *call) testCompatibility() (any, error) {
 		if err := n.parsed.Validate(); err != nil {
 			return newInvalidSchema(n.Type, err)
 		}
-		reasons, err = c.findIncompatibilities(ctx, n, l, versions)
+		reasons, err = c.findIncompatibilities(ctx, n, l.level, versions)
 		return err
 	})
 	return struct {
 		IsCompatible bool     `json:"is_compatible"`
 		Messages     []string `json:"messages"`
-	}{len(reasons) == 0, append([]string{}, reasons...)}, err
+	}{len(reasons) == 0, append([]string{}, l.explain(reasons)...)}, err
 }

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	brokerconfig "github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/hostcheck"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -44,11 +43,12 @@ type handler struct {
 	security    Security
 	largeBodies *semaphore.Weighted
 	origins     http.CrossOriginProtection
+	hosts       hostcheck.Rule
 }
 
-// Handler returns the REST API, for an ops.Server.
-func (r *Registry) Handler(s Security) http.Handler {
-	return &handler{registry: r, security: s, largeBodies: semaphore.NewWeighted(maxLargeBodyBytes)}
+// Handler returns the REST API, for an ops.Server. hosts has the names under which a web page on this host may call it.
+func (r *Registry) Handler(s Security, hosts hostcheck.Rule) http.Handler {
+	return &handler{registry: r, security: s, hosts: hosts, largeBodies: semaphore.NewWeighted(maxLargeBodyBytes)}
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -94,7 +94,7 @@ func negotiateContentType(accept []string) string {
 }
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallSchemaRegistryResponse, error) {
-	if h.origins.Check(r) != nil || isRebinding(r) {
+	if h.origins.Check(r) != nil || h.isRebinding(r) {
 		return nil, forbidden.errorf("A web page from another origin is not allowed to change schemas.")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
@@ -137,14 +137,14 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallS
 }
 
 // isRebinding reports whether a web page reaches this host's loopback interface under a domain name of its own (DNS
-// rebinding), which makes the browser treat the registry as the same origin.
-func isRebinding(r *http.Request) bool {
+// rebinding), which makes the browser treat the registry as the same origin. This matters for a registry that listens on
+// all interfaces, because an ops.Server checks every request's Host only on a loopback address.
+func (h *handler) isRebinding(r *http.Request) bool {
 	if r.Header.Get("Origin") == "" || r.TLS != nil {
 		return false
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value is not loopback
-	host := (&url.URL{Host: r.Host}).Hostname()
-	return peer.Addr().IsLoopback() && host != "localhost" && net.ParseIP(host) == nil
+	return peer.Addr().IsLoopback() && !h.hosts.Allows(r.Host)
 }
 
 // errNoCredentials is not a failed login: some clients send credentials only after a 401 response.

@@ -15,14 +15,15 @@ type subjectState struct {
 	versions []*version // including soft-deleted ones
 	config   config     // in effect
 	mode     mode       // in effect
+	level    checkedLevel
 }
 
 func (s *state) describeSubject(subject string) subjectState {
-	return subjectState{slices.Clone(s.subjects[subject]), s.effectiveConfig(subject), s.effectiveMode(subject)}
+	return subjectState{slices.Clone(s.subjects[subject]), s.effectiveConfig(subject), s.effectiveMode(subject), s.findCheckedLevel(subject)}
 }
 
 func (a *subjectState) equal(b subjectState) bool {
-	return slices.Equal(a.versions, b.versions) && a.config.equal(b.config) && a.mode == b.mode
+	return slices.Equal(a.versions, b.versions) && a.config.equal(b.config) && a.mode == b.mode && a.level == b.level
 }
 
 // readSubject also returns the versions that the request may find. A client that lacks op may find those that it may
@@ -139,13 +140,13 @@ func (c *call) checkNewVersion(ctx context.Context, n *candidate, subject *subje
 		return d, newInvalidSchema(n.Type, err)
 	}
 	live := liveOnly.filter(subject.versions)
-	level := subject.config.level()
+	level := subject.level.level
 	reasons, err := c.findIncompatibilities(ctx, n, level, level.selectVersions(live))
 	if err != nil {
 		return d, err
 	}
 	if len(reasons) > 0 {
-		return d, newIncompatible(c.subject, level, reasons)
+		return d, newIncompatible(c.subject, level, subject.level.explain(reasons))
 	}
 	d.Text = n.parsed.Text()
 	if c.normalizes(subject) {

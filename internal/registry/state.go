@@ -35,6 +35,8 @@ type state struct {
 	// spellings has the other encodings of a key that other registries wrote. Each needs its own tombstone.
 	spellings map[recordKey][]string
 	skipped   int // records that could not be applied
+	// isTakenOver is set if Confluent's registry or Karapace has written a record; see takeover.go.
+	isTakenOver bool
 
 	lastSeq int64 // of the last record that Redpanda wrote and that was applied
 	// outOfSequence has the IDs in the records that were skipped because of their seq.
@@ -120,6 +122,8 @@ func (s *state) apply(offset int64, rawKey, value []byte) error {
 	}
 	switch key.Type {
 	case schemaKey:
+		isJockos := value == nil || bytes.Contains(value, []byte(`"guid":`))
+		s.isTakenOver = s.isTakenOver || !isJockos && seq == noSeq
 		return s.applySchema(key, value)
 	case configKey:
 		return s.applyConfig(key.Subject, value)
@@ -130,6 +134,7 @@ func (s *state) apply(offset int64, rawKey, value []byte) error {
 	case clearSubjectKey:
 		s.applyClearSubject(key.Subject, value)
 	case noopKey:
+		s.isTakenOver = s.isTakenOver || key != highestIDKey && seq == noSeq // Confluent's registry writes one at every start.
 		return s.applyNoop(key, value)
 	}
 	return nil

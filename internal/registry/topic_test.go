@@ -123,6 +123,25 @@ func TestAnotherRegistrysLog(t *testing.T) {
 	})
 }
 
+// The other registry's default level was in its configuration file, so any level may have applied.
+func TestTakeoverKeepsUnknownLevel(t *testing.T) {
+	const key = `{"keytype":"SCHEMA","subject":"a","version":1,"magic":1} `
+	for _, log := range []string{
+		key + `{"id":1,"schema":"\"int\""}`,
+		`{"keytype":"NOOP","magic":0}` + "\n" + key + `{"id":1,"guid":"6ba7b810-9dad-11d1-80b4-00c04fd430c8","schema":"\"int\""}`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newEndpoint(t, startOnForeignLog(t, log))
+			e.expectError("POST /subjects/a/versions", body(`"long"`), 40901, "jocko schema config --compatibility")
+			e.expect("POST /compatibility/subjects/a/versions", body(`"long"`), `"is_compatible":false`)
+			e.expect("POST /subjects/a/versions", body(`["int"]`), `"version":2`) // Every level accepts these two.
+			e.expect("POST /subjects/b/versions", body(`"long"`), `"version":1`)
+			e.expect("PUT /config", `{"compatibility":"BACKWARD"}`)
+			e.expect("POST /subjects/a/versions", body(`"long"`), `"version":3`)
+		})
+	}
+}
+
 // Karapace's tombstones have an empty value instead of none.
 func TestKarapacesLog(t *testing.T) {
 	const schemaKey = `{"keytype":"SCHEMA","subject":"a","version":1,"magic":1} `

@@ -31,7 +31,7 @@ type topicConfig struct {
 }
 
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
-	l := r.topicLookup(img, name)
+	l := r.topicLookup(img, name).Enforced()
 	c := &topicConfig{log: logConfig(l)}
 	c.rules = record.Rules{
 		TimestampType: record.CreateTime,

@@ -25,9 +25,13 @@ const (
 
 // chooseFetcherCount returns how many fetchers a follower runs for each leader in a cluster of that many brokers.
 // configured is num.replica.fetchers, or 0 if it is not set. The result is less than configured if a limit applies.
-func chooseFetcherCount(configured, cpus, brokers int) int {
-	count := cmp.Or(configured, config.DefaultReplicaFetchers(cpus, brokers))
-	return max(min(count, maxFetchers, maxFetchConnections/max(brokers-1, 1)), 1)
+func chooseFetcherCount(configured, brokers int, limits *Limits) int {
+	count := cmp.Or(configured, config.DefaultReplicaFetchers(limits.CPUs, brokers))
+	connections := maxFetchConnections
+	if limits.Descriptors > 0 { // Half are for the other brokers' fetchers, which are assumed to have the same limit.
+		connections = min(connections, limits.Descriptors/2)
+	}
+	return max(min(count, maxFetchers, connections/max(brokers-1, 1)), 1)
 }
 
 // SetFetcherCount applies num.replica.fetchers, for which 0 selects the default. It does not block. Replication from
@@ -83,7 +87,7 @@ func (s *fetcherSizer) update(r *Replication) int {
 	brokers := r.Store.Image().DataBrokerCount()
 	previous := *s
 	s.configured = int(r.configuredFetchers.Load())
-	s.count = chooseFetcherCount(s.configured, r.Limits.CPUs, brokers)
+	s.count = chooseFetcherCount(s.configured, brokers, &r.Limits)
 	switch {
 	case *s == previous:
 	case s.count < s.configured:

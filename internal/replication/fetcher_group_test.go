@@ -16,7 +16,7 @@ import (
 )
 
 func TestChooseFetcherCount(t *testing.T) {
-	for _, c := range []struct{ configured, cpus, brokers, want int }{
+	for _, c := range []struct{ configured, cpus, brokers, descriptors, want int }{
 		{cpus: 2, brokers: 3, want: 1},
 		{cpus: 16, brokers: 1, want: 1},
 		{cpus: 16, brokers: 2, want: 4},
@@ -29,8 +29,12 @@ func TestChooseFetcherCount(t *testing.T) {
 		{configured: 1000, cpus: 2, brokers: 3, want: 64},
 		{configured: 16, cpus: 2, brokers: 101, want: 5},
 		{configured: 16, cpus: 2, brokers: 600, want: 1},
+		{configured: 64, cpus: 2, brokers: 3, descriptors: 64, want: 16},
+		{cpus: 192, brokers: 17, descriptors: 64, want: 2},
+		{cpus: 192, brokers: 100, descriptors: 64, want: 1},
+		{cpus: 192, brokers: 17, descriptors: 6250, want: 8},
 	} {
-		if got := chooseFetcherCount(c.configured, c.cpus, c.brokers); got != c.want {
+		if got := chooseFetcherCount(c.configured, c.brokers, &Limits{CPUs: c.cpus, Descriptors: c.descriptors}); got != c.want {
 			t.Errorf("%+v: got %d fetchers", c, got)
 		}
 	}

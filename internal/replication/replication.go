@@ -64,6 +64,8 @@ type Limits struct {
 	BytesPerLeader int64
 	// CPUs is the number of CPUs that the process may use. The default of num.replica.fetchers follows it.
 	CPUs int
+	// Descriptors bounds the connections of this broker's fetchers and of its followers' fetchers together. 0 means unlimited.
+	Descriptors int
 	// FollowerReads reports that consumers are directed to followers (replica.selector.class), which then need the
 	// high watermark promptly.
 	FollowerReads bool

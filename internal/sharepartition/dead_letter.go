@@ -11,14 +11,17 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// deadLetterTimeout is how long a write to a dead-letter queue is retried before a warning is logged.
+// deadLetterTimeout bounds one attempt to write to a dead-letter queue.
 const deadLetterTimeout = 30 * time.Second
+
+var deadLetterBackoff = timing.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 
 // writeDeadLetters writes the records in state Archiving to the group's dead-letter queue (KIP-1191) and then
 // archives them. That state is committed first, so the next leader finishes an interrupted write, possibly with
@@ -57,26 +60,41 @@ type deadLetterWriter struct {
 	builder   *record.Builder
 	maxBytes  int // of a batch
 	source    sourceReader
+	// sentEnd and builtEnd are the offsets after the last record that is in the queue, and that is in the queue or in builder.
+	sentEnd, builtEnd int64
+	hasOmission       bool // a record in builder lacks its original, because that exceeds maxBytes
 }
 
-// write returns nil once every record is in the queue or was dropped because the queue is misconfigured. It retries
-// while the queue or the original records are unavailable, and fails only if the partition is closed.
+// errLimitChanged means that the unsent dead letters must be built again, for another max.message.bytes of the queue.
+var errLimitChanged = errors.New("the limit of the dead-letter queue has changed")
+
+// write returns nil once every record is in the queue, or the group no longer has one. It retries while the queue or the
+// original records are unusable, and fails only if the partition must be loaded again.
 func (w *deadLetterWriter) write(spans []span) error {
+	for {
+		if err := w.writeUnsent(spans); err != errLimitChanged {
+			return err
+		}
+	}
+}
+
+func (w *deadLetterWriter) writeUnsent(spans []span) error {
 	p := w.partition
 	w.config = p.manager.configOf(p.key.Group, nil)
 	w.builder = record.NewBuilder(record.None, 0)
-	w.maxBytes = int(config.MaxMessageBytes.In(w.topicConfig()))
+	w.maxBytes = w.readMaxBytes()
 	w.source = sourceReader{readLog: p.log.ReadInternal}
 	defer w.source.close()
 	for _, s := range spans {
-		for offset := s.first; offset <= s.last; offset++ {
-			original, err := w.readOriginal(&w.source, record.Offset(offset))
+		for offset := max(s.first, w.sentEnd); offset <= s.last; offset++ {
+			original, err := w.readOriginal(record.Offset(offset))
 			if err != nil {
 				return err
 			}
 			if err := w.addRecord(original, w.buildHeaders(offset, s)); err != nil {
 				return err
 			}
+			w.builtEnd = offset + 1
 		}
 	}
 	return w.flushBatch()
@@ -84,28 +102,22 @@ func (w *deadLetterWriter) write(spans []span) error {
 
 // readOriginal returns the record that a dead letter copies. It retries a failed read until the partition is closed or
 // the group no longer copies records.
-func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offset) (original record.Record, err error) {
+func (w *deadLetterWriter) readOriginal(offset record.Offset) (original record.Record, _ error) {
 	p := w.partition
-	m := p.manager
-	logged := false
-	err = rpc.Retry(m.ctx, func() (retry bool, err error) {
-		w.config = m.configOf(p.key.Group, w.config)
-		if !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(m.lookupOf(p.key.Group)) {
-			return false, nil
+	err := w.retry(func() (err error) {
+		if !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(p.manager.lookupOf(p.key.Group)) {
+			return nil
 		}
-		original, err = source.read(offset)
-		if err == nil || p.isClosed() {
-			return false, err
+		if original, err = w.source.read(offset); err != nil {
+			return fmt.Errorf("reading the record at offset %d: %w", offset, err)
 		}
-		if !logged {
-			logged = true
-			m.options.Logger.Warn("failed to read record for dead-letter queue; retrying", "group", p.key.Group,
-				"topic", p.log.Topic, "partition", p.key.Partition, "offset", offset, "error", err)
-		}
-		return true, err
+		return nil
 	})
 	return original, err
 }
+
+// readMaxBytes returns the size of the largest batch that the queue accepts now.
+func (w *deadLetterWriter) readMaxBytes() int { return int(config.MaxMessageBytes.In(w.topicConfig())) }
 
 func (w *deadLetterWriter) topicConfig() config.Lookup {
 	img := w.partition.manager.options.Store.Image()
@@ -157,14 +169,15 @@ func (w *deadLetterWriter) addRecord(original record.Record, errorHeaders []reco
 	if w.builder.SizeWith(key, value, headers...) > w.maxBytes {
 		key, value = nil, nil
 		headers = errorHeaders
+		w.hasOmission = true
 	}
 	w.builder.Append(w.partition.manager.options.Now().UnixMilli(), key, value, headers...)
 	return nil
 }
 
-// flushBatch sends the batch. It retries transient errors for as long as the partition is open, and fails with
-// errReload after that. A permanent error drops the batch, because records in state Archiving hold back the window's
-// start and would eventually stop all delivery.
+// flushBatch sends the batch. It retries for as long as the partition is open, because an operator can correct any error, and fails
+// with errReload after that. Meanwhile the records hold back the window's start, so delivery eventually stops. Only the removal of the
+// queue from the group's config drops the batch.
 func (w *deadLetterWriter) flushBatch() error {
 	count := int64(w.builder.Count())
 	if count == 0 {
@@ -173,43 +186,75 @@ func (w *deadLetterWriter) flushBatch() error {
 	p := w.partition
 	m := p.manager
 	batch := w.builder.Build()
+	hasOmission := w.hasOmission
 	w.builder.Reset()
-	for !p.isClosed() && m.ctx.Err() == nil {
-		ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
-		var err error
-		retryErr := rpc.Retry(ctx, func() (bool, error) {
-			err = w.produce(ctx, batch)
-			return isTransient(err) && !p.isClosed(), nil
-		})
-		cancel()
-		switch {
-		case err == nil:
-			m.stats.deadLettered.Add(count)
-			return nil
-		case !isTransient(err):
+	w.hasOmission = false
+	err := w.retry(func() error {
+		if w.config.deadLetterTopic == "" {
 			m.stats.deadLettersDropped.Add(count)
-			m.options.Logger.Error("cannot write to dead-letter queue; archiving records without it", "group", p.key.Group,
-				"topic", p.log.Topic, "partition", p.key.Partition, "records", count, "error", err)
+			m.options.Logger.Warn("group no longer has a dead-letter queue; archiving records without it", "group", p.key.Group,
+				"topic", p.log.Topic, "partition", p.key.Partition, "records", count)
 			return nil
-		case retryErr != nil && m.ctx.Err() == nil: // deadLetterTimeout has passed
-			m.options.Logger.Warn("dead-letter queue is unavailable; retrying", "group", p.key.Group,
+		}
+		if limit := w.readMaxBytes(); limit != w.maxBytes && (hasOmission || len(batch) > limit) {
+			return errLimitChanged
+		}
+		ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
+		defer cancel()
+		if err := w.produce(ctx, batch); err != nil {
+			return fmt.Errorf("writing to %s: %w", w.config.deadLetterTopic, err)
+		}
+		m.stats.deadLettered.Add(count)
+		return nil
+	})
+	if err == nil {
+		w.sentEnd = w.builtEnd
+	}
+	return err
+}
+
+// retry calls attempt with the group's current config until it succeeds or returns errLimitChanged. It returns errReload if the
+// partition is closed first. Failures that last for health.Patience are logged, and are a fault of the broker until retry returns.
+func (w *deadLetterWriter) retry(attempt func() error) error {
+	p := w.partition
+	m := p.manager
+	defer p.deadLetterFailure.Store(nil)
+	began := time.Now()
+	for delay := deadLetterBackoff.Min; !p.isClosed() && m.ctx.Err() == nil; delay = deadLetterBackoff.Next(delay) {
+		w.config = m.configOf(p.key.Group, w.config)
+		err := attempt()
+		if err == nil || err == errLimitChanged {
+			return err
+		}
+		if time.Since(began) > health.Patience && m.ctx.Err() == nil && p.deadLetterFailure.Swap(&err) == nil {
+			m.options.Logger.Warn("cannot write dead letter; retrying", "group", p.key.Group,
 				"topic", p.log.Topic, "partition", p.key.Partition, "error", err)
 		}
+		timing.Sleep(m.ctx, delay)
 	}
 	return errReload
 }
 
-// isTransient reports whether err has a retriable Kafka error code. The configuration errors of findTopic have no code.
-func isTransient(err error) bool {
-	var code protocol.Error
-	return errors.As(err, &code) && code.Retriable()
+// Faults returns a fault for each share partition whose dead letters cannot be written.
+func (m *Manager) Faults() (faults []health.Fault) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.partitions {
+		if err := p.deadLetterFailure.Load(); err != nil {
+			detail := fmt.Sprintf("group %q, partition %s-%d: %v", p.key.Group, p.log.Topic, p.key.Partition, *err)
+			faults = append(faults, health.Fault{
+				Kind: health.DeadLettersBlocked, Subject: health.Subject{Broker: int32(m.options.Store.Self()), Detail: detail},
+			})
+		}
+	}
+	slices.SortFunc(faults, func(a, b health.Fault) int { return strings.Compare(a.Detail, b.Detail) })
+	return faults
 }
 
 // produce appends a batch to the queue's partition that corresponds to the source partition. It is not idempotent, so a
 // retry can duplicate dead letters.
 func (w *deadLetterWriter) produce(ctx context.Context, batch record.Batch) error {
 	p := w.partition
-	w.config = p.manager.configOf(p.key.Group, w.config)
 	topic, err := w.findTopic(ctx)
 	if err != nil {
 		return err
@@ -224,10 +269,14 @@ func (w *deadLetterWriter) produce(ctx context.Context, batch record.Batch) erro
 	if err != nil {
 		return err
 	}
-	if code := resp.Message.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode; code != 0 {
-		return protocol.Error(code)
+	switch result := &resp.Message.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0]; {
+	case result.ErrorCode == 0:
+		return nil
+	case result.ErrorMessage != nil:
+		return fmt.Errorf("%w: %s", protocol.Error(result.ErrorCode), *result.ErrorMessage)
+	default:
+		return protocol.Error(result.ErrorCode)
 	}
-	return nil
 }
 
 // findTopic returns the group's dead-letter queue, or starts creating it. The broker writes with no principal's
@@ -237,16 +286,14 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 	prefix := config.ErrorsDeadletterqueueTopicNamePrefix.In(w.config.broker)
 	topic := w.partition.manager.options.Store.Image().Topic(name)
 	switch {
-	case name == "":
-		return nil, errors.New("the group no longer has a dead-letter queue")
 	case !strings.HasPrefix(name, prefix) || strings.HasPrefix(name, "__"):
-		return nil, fmt.Errorf("topic %s does not have the prefix %q", name, prefix)
+		return nil, fmt.Errorf("its name does not have the prefix %q", prefix)
 	case topic != nil && !config.ErrorsDeadletterqueueGroupEnable.In(w.topicConfig()):
-		return nil, fmt.Errorf("topic %s does not have %s=true", name, config.ErrorsDeadletterqueueGroupEnable.Name)
+		return nil, fmt.Errorf("the topic does not have %s=true", config.ErrorsDeadletterqueueGroupEnable.Name)
 	case topic != nil:
 		return topic, nil
 	case !config.ErrorsDeadletterqueueAutoCreateTopicsEnable.In(w.config.broker):
-		return nil, fmt.Errorf("topic %s does not exist", name)
+		return nil, errors.New("the topic does not exist")
 	}
 	enabled := "true"
 	created := w.partition.manager.options.CreateTopics(ctx, &protocol.CreateTopicsRequest{
@@ -259,7 +306,7 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 		}},
 	})
 	if code := protocol.Error(created.Topics[0].ErrorCode); code != 0 && code != protocol.ErrTopicAlreadyExists {
-		return nil, fmt.Errorf("create topic %s: %w", name, code)
+		return nil, fmt.Errorf("creating the topic: %w", code)
 	}
 	return nil, protocol.ErrUnknownTopicOrPartition // retry with the next image
 }

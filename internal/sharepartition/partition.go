@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -42,6 +43,9 @@ type partition struct {
 	pending       *Commit // the write that follows it, or nil
 	writerRunning bool    // writeChanges is running
 	deadLettering bool    // writeDeadLetters is running
+
+	// deadLetterFailure is why writeDeadLetters has been unable to proceed for a while, or nil. It does not need mu.
+	deadLetterFailure atomic.Pointer[error]
 }
 
 // A Commit is a write to the share coordinator.

@@ -16,26 +16,28 @@ type Limit int8
 
 // The limits.
 const (
-	RequestMemory  Limit = iota // memory of requests and responses in flight
-	RequestSize                 // size or number of entries of one request, or its format
-	Connections                 // connection slots
-	PatternSize                 // compiled size of a regular expression, or the number of its matches
-	MetadataWrites              // rate of writes to the metadata log
-	Sessions                    // memory of fetch and share sessions
-	Configs                     // memory of topic and group configs
-	Producers                   // memory of the producer state of all partitions
+	RequestMemory     Limit = iota // memory of requests and responses in flight
+	RequestSize                    // size or number of entries of one request, or its format
+	Connections                    // connection slots
+	PatternSize                    // compiled size of a regular expression, or the number of its matches
+	MetadataWrites                 // rate of writes to the metadata log
+	Sessions                       // memory of fetch and share sessions
+	Configs                        // memory of topic and group configs
+	Producers                      // memory of the producer state of all partitions
+	CoordinatorWrites              // size of a record of a group or a transaction
 	NumLimits
 )
 
 var limits = [NumLimits]struct{ name, remedy string }{
-	RequestMemory:  {"request_memory", "raise request.memory.max.bytes, and queued.max.request.bytes if it is set"},
-	RequestSize:    {"request_size", "split the request"},
-	Connections:    {"connections", "close unused connections, or raise max.connections and the limit on open files"},
-	PatternSize:    {"pattern_size", "simplify the regular expression"},
-	MetadataWrites: {"metadata_writes", "change topics and configs less often, or add the user to super.users"},
-	Sessions:       {"sessions", "raise fetch.session.memory.max.bytes"},
-	Configs:        {"configs", "delete unused configs, or raise metadata.configs.max.bytes"},
-	Producers:      {"producers", "reuse producers, or raise producer.state.max.bytes"},
+	RequestMemory:     {"request_memory", "raise request.memory.max.bytes, and queued.max.request.bytes if it is set"},
+	RequestSize:       {"request_size", "split the request"},
+	Connections:       {"connections", "close unused connections, or raise max.connections and the limit on open files"},
+	PatternSize:       {"pattern_size", "simplify the regular expression"},
+	MetadataWrites:    {"metadata_writes", "change topics and configs less often, or add the user to super.users"},
+	Sessions:          {"sessions", "raise fetch.session.memory.max.bytes"},
+	Configs:           {"configs", "delete unused configs, or raise metadata.configs.max.bytes"},
+	Producers:         {"producers", "reuse producers, or raise producer.state.max.bytes"},
+	CoordinatorWrites: {"coordinator_writes", "raise that topic's max.message.bytes"},
 }
 
 // String returns the limit's name in metrics and logs.

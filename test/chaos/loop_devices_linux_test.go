@@ -24,8 +24,8 @@ import (
 
 var loopFlag = flag.Bool("faults.loop", false, "run the tests on XFS and ext4 file systems on loop devices")
 
-// TestShippedConfigOnSmallDisks runs three brokers with deploy/config/small.properties on small XFS and ext4
-// file systems. They accept several times their capacity over 200 partitions without rejecting a write,
+// TestShippedConfigOnSmallDisks runs three brokers with deploy/config/small.properties and early deletion on small
+// XFS and ext4 file systems. They accept several times their capacity over 200 partitions without rejecting a write,
 // keep a small topic intact, and keep their history when another program fills one disk.
 func TestShippedConfigOnSmallDisks(t *testing.T) {
 	if !*loopFlag {
@@ -43,7 +43,9 @@ func testShippedConfig(t *testing.T, mkfs []string, capacity, floodBytes int64) 
 	for i := range 3 {
 		mountLoopDevice(t, mkfs, filepath.Join(dir, fmt.Sprint("broker-", i+1)), capacity)
 	}
-	d := &diskCluster{Cluster: NewCluster(t, dir, 3, readShippedConfig(t, "small.properties"))}
+	configs := readShippedConfig(t, "small.properties")
+	configs["log.retention.disk.usage.percent"] = "85" // as the file's comment suggests
+	d := &diskCluster{Cluster: NewCluster(t, dir, 3, configs)}
 	client := d.client(kgo.MaxBufferedBytes(8 << 20))
 	defer client.Close()
 	d.admin = kadm.NewClient(client)

@@ -80,7 +80,7 @@ func TestClusterLifecycle(t *testing.T) {
 
 	load.setStep("shrinking to three nodes", true)
 	for _, id := range []string{"5", "4"} {
-		o.run("broker", "decommission", id, "--shorten-retention")
+		o.run("broker", "decommission", id, "--shorten-retention", "--yes")
 		o.run("broker", "safe-to-stop", id, "--wait", "2m")
 		c.Brokers[id[0]-'1'].Stop()
 	}

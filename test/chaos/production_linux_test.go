@@ -240,7 +240,7 @@ func loseBucket(d *deployment) {
 	endOutage := sync.OnceFunc(d.store.outage.Unlock)
 	defer endOutage()
 
-	s.jocko("config set topic sessions delete.retention.ms=1s")
+	s.jocko("config set topic sessions delete.retention.ms=1s --yes")
 	s.deleteSession()
 	s.await(hasPurgedTombstone)
 	s.jocko("config unset topic sessions delete.retention.ms")

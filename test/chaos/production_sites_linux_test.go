@@ -267,6 +267,7 @@ func (s *site) addNode(id int) *member {
 func (n *member) configure() config.Map {
 	s := n.site
 	configs := readShippedConfig(s.t, "small.properties")
+	configs["log.retention.disk.usage.percent"] = "85" // as the file's comment suggests
 	secure, err := config.ParseProperties(mustRead(s.t, s.path("node-1/server.properties")))
 	Must(s.t, err)
 	if n.roles == "controller" {

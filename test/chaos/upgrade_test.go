@@ -224,14 +224,20 @@ func TestBackupDuringUpgrade(t *testing.T) {
 	stop := make(chan struct{})
 	acked := c.write(at[0], stop)
 
-	upgrade := func(p *Process) {
+	addConfigs := func(p *Process) {
 		p.configs["remote.storage.url"] = "file:///" + strings.TrimPrefix(filepath.ToSlash(bucketDir), "/")
 		p.configs["backup.interval.ms"] = "1000"
+	}
+	upgrade := func(p *Process) {
+		addConfigs(p)
 		c.restartWithBuild(p, thisBuild)
 	}
 	removeConfigs := func(p *Process) { // which the previous version rejects
 		delete(p.configs, "remote.storage.url")
 		delete(p.configs, "backup.interval.ms")
+		if *previousFlag == "" { // This build stands in for it, and remembers the URL.
+			p.configs["remote.storage.url"] = ""
+		}
 	}
 	hasBackup := func() error {
 		_, err := os.Stat(filepath.Join(bucketDir, "checkpoints"))
@@ -267,6 +273,7 @@ func TestBackupDuringUpgrade(t *testing.T) {
 	if _, err := last.TryStart(); err == nil {
 		t.Error("the previous version started although the metadata has a backup")
 	}
+	addConfigs(last)
 	installBuild(last, thisBuild)
 	last.Start()
 }

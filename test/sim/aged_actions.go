@@ -9,6 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -568,6 +571,15 @@ func (h *aged) layoutIn(root string) (l backup.Layout) {
 	return l
 }
 
+// endRetentionHold does what the health report asks of an operator after a restore or a loss of metadata.
+func endRetentionHold(ctx context.Context, adm client.Client) error {
+	resp, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: config.RetentionHold.Name}})
+	if err != nil {
+		return err
+	}
+	return resp[0].Err
+}
+
 // restore takes the cluster back to its backup, as the documentation says. Then, by mistake, the nodes that have joined
 // since are started with their data.
 func (h *aged) restore() {
@@ -595,6 +607,7 @@ func (h *aged) restore() {
 	}
 	h.settle()
 	h.changeBackup(h.Cluster, backupChange{Action: protocol.BackupReset})
+	h.mustRun("retention resumes", endRetentionHold)
 	h.startClients()
 	for _, m := range later {
 		h.freeVolumes(m)

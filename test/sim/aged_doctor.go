@@ -158,6 +158,9 @@ func (h *aged) applyRemedy(a doctor.Action) (subject *regexp.Regexp) {
 	if remedy.prepare != nil {
 		record = remedy.prepare(h, match)
 	}
+	if a.Effect == doctor.LosesData {
+		line += " --yes" // the operator's answer to the prompt
+	}
 	r, interrupted := h.execute(line)
 	isUnfinished := remedy.moves && (interrupted || unfinishedOperation.MatchString(r.Stderr))
 	if r.Code != 0 && !isUnfinished {

@@ -241,6 +241,8 @@ func TestLateRestoreAfterEmptyStarts(t *testing.T) {
 		f.start(late)
 		f.produce(5, 8)
 		f.consume(8)
+		f.c.expectHold("restored from an offline backup")
+		f.c.mustCommand(endRetentionHold)
 		f.c.awaitHealthy(t)
 
 		startEmpty()

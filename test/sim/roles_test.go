@@ -141,7 +141,7 @@ func TestRecoveryFromLossOfAllControllers(t *testing.T) {
 			chaos.Must(t, m.disk.RemoveAll("/data/__raft"))
 			m.Start()
 		}
-		c.expectQuorum([]int32{4, 5, 6})
+		c.expectQuorum([]int32{4, 5, 6}, "retention is suspended, so no old records are deleted")
 		if n := c.countRecords("t"); n != 15 {
 			t.Errorf("got %d records, want 15", n)
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,10 +14,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
@@ -271,8 +275,13 @@ func TestLostShareStateIsInitializedAgain(t *testing.T) {
 		m.Stop()
 		m.Start()
 		expectDeliveries(0)
-		_, err := f.admin.DeleteTopic(t.Context(), share.Topic)
+		topics, err := f.admin.ListTopicsWithInternal(t.Context(), share.Topic)
 		chaos.Must(t, err)
+		deletion := kmsg.NewPtrDeleteTopicsRequest()
+		deletion.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: topics[share.Topic].ID}}
+		deleted, err := deletion.RequestWith(t.Context(), f.client)
+		chaos.Must(t, err)
+		chaos.Must(t, chaos.CodeError(deleted.Topics[0].ErrorCode))
 		m.Stop()
 		m.Start()
 		expectDeliveries(3)
@@ -355,7 +364,19 @@ func TestDeadLettersKeepHeadersKafka21197(t *testing.T) {
 	})
 }
 
-// A group config must not grant writes to a topic that is not meant to be a dead-letter queue.
+// expectBlockedDeadLetters checks that the health report gives reason for the dead letters that wait, or has none if reason is empty.
+func (f shareFixture) expectBlockedDeadLetters(reason string) {
+	f.t.Helper()
+	time.Sleep(2 * health.Patience)
+	h, err := client.CheckHealth(f.t.Context(), client.Wrap(f.client))
+	chaos.Must(f.t, err)
+	cause := h.Find(health.DeadLettersBlocked)
+	if (cause == nil) != (reason == "") || cause != nil && !strings.Contains(cause.Subjects[0].Detail, reason) {
+		f.t.Errorf("the health report has %+v, want the reason %q", cause, reason)
+	}
+}
+
+// A group config must not grant writes to a topic that is not meant to be a dead-letter queue. The dead letter waits for a usable one.
 func TestDeadLetterQueueNeedsPrefixAndOptIn(t *testing.T) {
 	t.Parallel()
 	configs := config.Map{"errors.deadletterqueue.auto.create.topics.enable": "true"}
@@ -365,12 +386,81 @@ func TestDeadLetterQueueNeedsPrefixAndOptIn(t *testing.T) {
 		f.createTopic("dlq.other", 1, 1, nil)
 		f.initialize(topic, 1, 0)
 		a := f.newMember("a", f.Machines[0], topic)
-		for i, queue := range []string{"payments", "dlq.other", "dlq.new"} {
-			f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": queue})
-			f.produce("jobs", 1)
-			a.expect("[]", ackReject, a.expect(fmt.Sprintf("[{%d %d 1}]", i, i), 0, nil))
-			f.expectEnd(queue, int64(i/2))
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "payments"})
+		f.produce("jobs", 1)
+		a.expect("[]", ackReject, a.expect("[{0 0 1}]", 0, nil))
+		f.expectBlockedDeadLetters(`writing to payments: its name does not have the prefix "dlq."`)
+		f.expectEnd("payments", 0)
+
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.other"})
+		f.expectBlockedDeadLetters("does not have errors.deadletterqueue.group.enable=true")
+		f.expectEnd("dlq.other", 0)
+
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.new"})
+		f.expectBlockedDeadLetters("")
+		f.expectEnd("dlq.new", 1)
+	})
+}
+
+// The queue is created late, and accepts smaller batches than the one that is waiting for it.
+func TestDeadLettersWaitForMissingQueue(t *testing.T) {
+	t.Parallel()
+	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"})
+		topic := f.createTopic("jobs", 1, 1, nil)
+		f.initialize(topic, 1, 0)
+		f.produce("jobs", 3)
+		a := f.newMember("a", f.Machines[0], topic)
+		a.expect("[]", ackReject, a.expect("[{0 2 1}]", 0, nil))
+		f.expectBlockedDeadLetters("writing to dlq.jobs: the topic does not exist")
+
+		f.createTopic("dlq.jobs", 1, 1, config.Map{"errors.deadletterqueue.group.enable": "true", "max.message.bytes": "2000"})
+		f.expectBlockedDeadLetters("")
+		f.expectEnd("dlq.jobs", 3)
+	})
+}
+
+// The limit of the queue is too low even for a dead letter without its job, and is then corrected.
+func TestDeadLettersRegainJobsWithHigherLimit(t *testing.T) {
+	t.Parallel()
+	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"})
+		topic := f.createTopic("jobs", 1, 1, nil)
+		f.createTopic("dlq.jobs", 1, 1, config.Map{"errors.deadletterqueue.group.enable": "true", "max.message.bytes": "100"})
+		f.initialize(topic, 1, 0)
+		f.produce("jobs", 3)
+		a := f.newMember("a", f.Machines[0], topic)
+		a.expect("[]", ackReject, a.expect("[{0 2 1}]", 0, nil))
+		f.expectBlockedDeadLetters("MESSAGE_TOO_LARGE")
+
+		_, err := f.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "max.message.bytes"}}, "dlq.jobs")
+		chaos.Must(t, err)
+		f.expectBlockedDeadLetters("")
+		f.expectEnd("dlq.jobs", 3)
+		queue := f.Client(f.Machines, kgo.ConsumeTopics("dlq.jobs"))
+		defer queue.Close()
+		if got := len(queue.PollFetches(t.Context()).Records()[0].Value); got != 1000 {
+			t.Errorf("the first dead letter has %d bytes of its job, want 1000", got)
 		}
+	})
+}
+
+func TestRemovingQueueReleasesDeadLetters(t *testing.T) {
+	t.Parallel()
+	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": "dlq.jobs", "share.partition.max.record.locks": "100"})
+		topic := f.createTopic("jobs", 1, 1, nil)
+		f.initialize(topic, 1, 0)
+		f.produce("jobs", 100)
+		a := f.newMember("a", f.Machines[0], topic)
+		a.expect("[]", ackReject, a.expect("[{0 99 1}]", 0, nil))
+		f.produce("jobs", 1)
+		f.expectBlockedDeadLetters("the topic does not exist")
+		a.expect("[]", 0, nil)
+
+		f.configureGroup(config.Map{"errors.deadletterqueue.topic.name": ""})
+		f.expectBlockedDeadLetters("")
+		a.expect("[{100 100 1}]", 0, nil)
 	})
 }
 

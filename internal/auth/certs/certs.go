@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // maxFileSize limits a keystore or truststore, in bytes. A bundle of all public CAs has about 250 KiB.
@@ -87,7 +88,7 @@ func readFile(path string) ([]byte, error) {
 	case len(data) > maxFileSize:
 		return nil, fmt.Errorf("%s is larger than %d bytes", path, maxFileSize)
 	}
-	return data, nil
+	return textfile.Decode(data, nil) // Neither JKS nor PKCS #12 begins like a byte order mark.
 }
 
 // name returns the name under which a key is set, including any listener prefix.

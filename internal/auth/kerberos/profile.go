@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // profile holds the settings of a krb5.conf file. A key is the path of a setting, with spaces between its parts, such as
@@ -30,12 +32,12 @@ func (p profile) readFile(path string, depth int) error {
 	if depth > maxIncludeDepth {
 		return fmt.Errorf("%s includes itself", path)
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return err
 	}
 	var enclosing []string // the section, followed by the names of the open blocks
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(text), "\n") {
 		line, _, _ = strings.Cut(strings.ReplaceAll(line, "\t", " "), " #") // a comment at the end of the line
 		line = strings.TrimSpace(line)
 		directive, argument, _ := strings.Cut(line, " ")

@@ -66,7 +66,7 @@ func TestBacktrackingIsBounded(t *testing.T) {
 func TestInvalidCertificateRules(t *testing.T) {
 	for _, text := range []string{
 		"", "default", "DEFAULTS", "RULE:a/b", "RULE:a/b/L/", "RULE:(/b/", "RULE:a/$/", "RULE:a/${b}/", "DEFAULT,RUL:a/b/",
-		"RULE:[a-z&&[^b]]/b/", "RULE:[a[b]]/b/", `RULE:\h/b/`,
+		"RULE:[a-z&&[^b]]/b/", "RULE:[a[b]]/b/", `RULE:\h/b/`, "RULE:^CN=([[:alpha:]]+)$/$1/", "RULE:[^[:^digit:]]/b/",
 	} {
 		if _, err := ParseCertificateRules(text); err == nil {
 			t.Errorf("%q was accepted", text)

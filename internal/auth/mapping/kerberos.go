@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"github.com/dlclark/regexp2/v2"
-
-	"github.com/travisjeffery/jocko/internal/regex"
 )
 
 // KerberosRules is a parsed sasl.kerberos.principal.to.local.rules. The first rule that matches applies. A rule is either
@@ -90,9 +88,6 @@ func parseKerberosRule(text string) (rule kerberosRule, err error) {
 			return rule, fmt.Errorf("the format has %s, but only $0 to $%d exist", parameter, rule.components)
 		}
 	}
-	if class := regexp.MustCompile(`\[:\^?[a-z]+:\]`).FindString(parts[3] + parts[4]); class != "" {
-		return rule, fmt.Errorf(`%s is a list of characters in Kafka, but a POSIX class in MIT Kerberos: write a class such as \p{Alpha} or [a-z]`, class)
-	}
 	if hasFilter {
 		if rule.filter, err = compilePattern(parts[3]); err != nil {
 			return rule, err
@@ -109,7 +104,7 @@ func compileSubstitution(javaPattern, javaReplacement string, replacesAll bool) 
 	if replacesAll {
 		s.limit = -1
 	}
-	text, err := regex.TranslateJava(javaPattern)
+	text, err := translatePattern(javaPattern)
 	if err != nil {
 		return nil, err
 	}

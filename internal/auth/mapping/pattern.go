@@ -24,9 +24,20 @@ type pattern interface {
 	groupNames() []string
 }
 
+var posixClass = regexp.MustCompile(`\[:\^?[a-z]+:\]`)
+
+// translatePattern is regex.TranslateJava for a rule. It rejects a POSIX class, because a rule that follows its author's intent
+// would admit names that Kafka rejects.
+func translatePattern(java string) (string, error) {
+	if class := posixClass.FindString(java); class != "" {
+		return "", fmt.Errorf(`%s looks like a POSIX class, but Kafka reads a list of characters: write a class such as \p{Alpha} or [a-z]`, class)
+	}
+	return regex.TranslateJava(java)
+}
+
 // compilePattern backtracks only if the syntax requires it, because clients may choose parts of their names.
 func compilePattern(java string) (pattern, error) {
-	text, err := regex.TranslateJava(java)
+	text, err := translatePattern(java)
 	if err != nil {
 		return nil, err
 	}

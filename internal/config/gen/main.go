@@ -81,8 +81,22 @@ func differences() string {
 			fmt.Fprintf(&b, "- `%s`: %s\n", k.Name, k.DefaultNote)
 		}
 	}
-	return b.String()
+	return b.String() + protectedConfigs + "`" + strings.Join(config.ListProtectedKeys(), "`, `") + "`.\n"
 }
+
+const protectedConfigs = `
+## Protected configs
+
+A node remembers the configs that keep records or restrict access. If one of their lines vanishes, and the default would keep fewer
+records or admit more clients, the node does not start. It prints the line that restores the protection, and the line that accepts the
+default. The same happens if a node without partitions lacks a line that all other nodes have, except for the keys of listeners, the
+admin endpoint and the console.
+
+Any value that you set is accepted, and so is a missing line that a dynamic config replaces. To turn off the authorizer or the online
+backup, set its key to an empty value. An empty environment variable never does that: give the variable the value "none" instead. The
+protected keys are:
+
+`
 
 // section writes a table of the keys for which want returns true.
 func section(b *strings.Builder, title string, s *config.Set, want func(*config.Key) bool) {

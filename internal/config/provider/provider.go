@@ -17,6 +17,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/regex"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // The classes of the providers.
@@ -259,7 +260,7 @@ func (p *provider) readFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxFileBytes))
+	return textfile.Decode(io.ReadAll(io.LimitReader(f, maxFileBytes)))
 }
 
 // resolveAllowedPath returns path without symbolic links, if both forms are within the allowed paths. Its only error is

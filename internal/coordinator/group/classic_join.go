@@ -54,8 +54,8 @@ func joinError(member string, err error) *protocol.JoinGroupResponse {
 	return r
 }
 
-func (j join) reject(member string, code protocol.Error) ([]coordinator.Record, error) {
-	j.response.Set(joinError(member, code))
+func (j join) reject(member string, err error) ([]coordinator.Record, error) {
+	j.response.Set(joinError(member, err))
 	return nil, nil
 }
 
@@ -128,9 +128,11 @@ func (g *classicGroup) join(j join) ([]coordinator.Record, error) {
 		return j.reject("", protocol.ErrGroupMaxSizeReached)
 	case !g.supportsProtocols(j.JoinGroupRequest):
 		return j.reject(j.MemberId, protocol.ErrInconsistentGroupProtocol)
-	case !g.fitsInRecord(j):
-		return j.reject(j.MemberId, protocol.ErrUnknownServerError)
-	case j.MemberId == "":
+	}
+	if err := g.checkFitsInRecord(j); err != nil {
+		return j.reject(j.MemberId, err)
+	}
+	if j.MemberId == "" {
 		return g.joinUnknownMember(j)
 	}
 	return g.joinKnownMember(j)
@@ -152,9 +154,9 @@ func (g *classicGroup) hasCapacity(member string) bool {
 	return mb != nil || len(g.members) < g.m.maxSize()
 }
 
-// fitsInRecord reports whether the member's protocol metadata fits in a record. Metadata that could never be
+// checkFitsInRecord fails unless the member's protocol metadata fits in a record. Metadata that could never be
 // persisted is not kept in memory either.
-func (g *classicGroup) fitsInRecord(j join) bool {
+func (g *classicGroup) checkFitsInRecord(j join) error {
 	var v protocol.GroupMetadataValue
 	for _, p := range j.Protocols {
 		v.Members = append(v.Members, protocol.GroupMetadataValueMemberMetadata{
@@ -162,7 +164,7 @@ func (g *classicGroup) fitsInRecord(j join) bool {
 			Subscription: p.Metadata,
 		})
 	}
-	return g.m.sh.Fits(groupRecord(g.name, &v))
+	return g.m.sh.CheckFits(groupRecord(g.name, &v))
 }
 
 // joinUnknownMember handles a JoinGroup without a member ID.
@@ -201,7 +203,7 @@ func (g *classicGroup) admit(j join, id string) []coordinator.Record {
 func (g *classicGroup) joinKnownMember(j join) ([]coordinator.Record, error) {
 	if _, ok := g.pending[j.MemberId]; ok {
 		if j.GroupInstanceId != nil {
-			// Static members never have a pending ID.
+			g.m.options.Logger.Warn("static member joined with the pending ID of a dynamic member", "group", g.name, "member", j.MemberId)
 			return j.reject("", protocol.ErrUnknownServerError)
 		}
 		return g.admit(j, j.MemberId), nil

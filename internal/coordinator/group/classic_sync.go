@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -102,6 +103,9 @@ func (g *classicGroup) assign(rq *protocol.SyncGroupRequest) []coordinator.Recor
 	}
 	records := []coordinator.Record{g.record(assignment)}
 	if err := g.m.sh.Check(records); err != nil {
+		if errors.Is(err, protocol.ErrUnknownServerError) { // The other errors are those of an election or an outage.
+			g.m.options.Logger.Warn("failed to persist assignment", "group", g.name, "members", len(g.members), "error", err)
+		}
 		g.failSyncs(err)
 		return g.prepareRebalance("failed to persist assignment: " + err.Error())
 	}

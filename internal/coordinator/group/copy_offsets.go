@@ -31,8 +31,8 @@ func (m *StateMachine) needsRenewal(o *offset, nowMs int64) bool {
 }
 
 // CopyOffsets stores the offsets that a group has in a mirror's source or in a backup. An offset that was committed to a
-// mirror's copy stays if it is further or the group has members. It fails like coordinator.Do or, for a share group, like
-// AlterShareOffsets.
+// mirror's copy stays if the group has members or, except in a failover, if it is further. It fails like coordinator.Do or, for a
+// share group, like AlterShareOffsets.
 func (c *Coordinator) CopyOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
 	if r.IsShareGroup {
 		return c.copyShareOffsets(ctx, r)
@@ -54,7 +54,7 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 	resp = &protocol.CopyGroupOffsetsResponse{IsActive: inUse != nil}
 	img := m.options.Store.Image()
 	now := m.sh.Now().UnixMilli()
-	for _, o := range r.Offsets {
+	for _, o := range slices.Concat(r.Offsets, m.listReadOnlyHere(r)) {
 		if !img.IsBeingCopied(o.TopicId) { // the request was delayed past the promotion, or the end of the restore
 			continue
 		}
@@ -67,7 +67,7 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 		isLocal := isOwnCommit && mirrored != nil && current.committed >= mirrored.SinceMs
 		isSame := exists && current.offset == o.CommittedOffset
 		switch {
-		case isShareGroup, isLocal && (resp.IsActive || current.offset >= o.CommittedOffset):
+		case isShareGroup, isLocal && (resp.IsActive || isSame || current.offset > o.CommittedOffset && !r.IsFailover):
 			if !isSame {
 				resp.KeptCount++
 			}
@@ -77,6 +77,21 @@ func (m *StateMachine) copyOffsets(r *protocol.CopyGroupOffsetsRequest) (records
 		}
 	}
 	return records, resp
+}
+
+// listReadOnlyHere returns the start of each partition that the group has read in a mirror's copy, but not in its source.
+func (m *StateMachine) listReadOnlyHere(r *protocol.CopyGroupOffsetsRequest) (starts []protocol.CopyGroupOffsetsRequestOffset) {
+	for _, u := range r.Unread {
+		current, exists := m.offsets.byGroup[r.GroupId][protocol.TopicPartition{Topic: u.Topic, Partition: u.Partition}]
+		mirrored := m.options.Store.Image().MirroredTopic(u.TopicId)
+		isOwnCommit := exists && current.leaderEpoch != copiedEpoch
+		if isOwnCommit && mirrored != nil && current.committed >= mirrored.SinceMs && current.offset > u.StartOffset {
+			starts = append(starts, protocol.CopyGroupOffsetsRequestOffset{
+				Topic: u.Topic, TopicId: u.TopicId, Partition: u.Partition, CommittedOffset: u.StartOffset,
+			})
+		}
+	}
+	return starts
 }
 
 func copiedOffsetRecord(group string, o protocol.CopyGroupOffsetsRequestOffset, nowMs int64) coordinator.Record {
@@ -146,7 +161,7 @@ func (m *StateMachine) planShareCopy(r *protocol.CopyGroupOffsetsRequest, local 
 		case g.subscribed(o.Topic) && isSame:
 		case g.subscribed(o.Topic) && g.awaitsHeartbeat:
 			return nil, protocol.ErrNonEmptyGroup
-		case g.subscribed(o.Topic), isLocal && local[i].StartOffset > o.CommittedOffset:
+		case g.subscribed(o.Topic), isLocal && local[i].StartOffset > o.CommittedOffset && !r.IsFailover:
 			plan.response.KeptCount++
 			plan.response.IsActive = plan.response.IsActive || g.subscribed(o.Topic)
 		default:

@@ -29,6 +29,9 @@ func (m *StateMachine) expireOffsets(id string, limit int) (records []coordinato
 	if g == nil || g.kind() == shareKind { // as in Kafka, share groups do not expire
 		return nil, 0
 	}
+	if config.IsRetentionHeld(m.options.Config()) {
+		return nil, 0
+	}
 	retention := config.OffsetsRetentionMinutes.In(m.options.Config())
 	now := m.sh.Now().UnixMilli()
 	kept := len(m.offsets.producers[id]) > 0

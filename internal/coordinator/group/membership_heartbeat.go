@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // groupToJoin returns the group that receives a heartbeat and any records that must be written first. If joins is
@@ -144,7 +145,7 @@ func (g *membership[V, M, T]) storedID(c *memberChange[M]) string {
 // members that join at the same time into few assignments (KIP-1263).
 func (m *StateMachine) mayAssign(g *groupEpochs) bool {
 	interval := g.typ.assignmentInterval.In(m.options.groupConfig(g.groupID)).Milliseconds()
-	return g.assignedAt == 0 || interval == 0 || m.sh.Now().UnixMilli() >= g.assignedAt+interval
+	return g.assignedAt == 0 || interval == 0 || timing.WaitedMs(m.sh.Now().UnixMilli(), g.assignedAt) >= interval
 }
 
 func (m *StateMachine) heartbeatIntervalMs(g *groupEpochs) int32 {

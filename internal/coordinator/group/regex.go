@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/regex"
 	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // maxRegexBytes limits the length of a regex, because matching time grows with it. Kafka has no limit.
@@ -115,8 +116,8 @@ func (m *StateMachine) resolveRegexes(h *heartbeat) {
 		return
 	}
 	last, version := g.lastResolved()
-	now := m.sh.Now().UnixMilli()
-	if last > 0 && now <= last+minRegexRefreshMs {
+	waitedMs := timing.WaitedMs(m.sh.Now().UnixMilli(), last)
+	if last > 0 && waitedMs <= minRegexRefreshMs {
 		return
 	}
 	unresolved := h.regexes.added != ""
@@ -125,7 +126,7 @@ func (m *StateMachine) resolveRegexes(h *heartbeat) {
 		unresolved = unresolved || g.resolved[expr] == nil && !removed
 	}
 	refresh := config.GroupConsumerRegexRefreshIntervalMs.In(m.options.Config()).Milliseconds()
-	if unresolved || version < m.options.topicsVersion.Load() || now > last+refresh {
+	if unresolved || version < m.options.topicsVersion.Load() || waitedMs > refresh {
 		m.resolving[g.groupID] = true
 		m.sh.After(coordinator.TimerKey{Kind: regexTimer, ID: g.groupID},
 			0, func() ([]coordinator.Record, error) {

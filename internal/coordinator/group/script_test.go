@@ -34,6 +34,7 @@ import (
 // all groups:
 //
 //	advance 5s             advance time
+//	clock 1h               set how far the wall clock is ahead
 //	config KEY=VALUE       set a broker config
 //	restart                reload the log
 //	reject ERROR           make the log reject writes; without ERROR, accept them again
@@ -81,6 +82,7 @@ type rig struct {
 	gather prometheus.Gatherer // of c's metrics
 	store  *metadata.Store
 	shares shareStore
+	ahead  atomic.Int64 // the error of the wall clock, in nanoseconds
 
 	mu      sync.Mutex
 	output  []string
@@ -130,7 +132,7 @@ func (r *rig) coordinator() (*Coordinator, func(), prometheus.Gatherer) {
 		Store:  r.store,
 		Log:    r.openLog,
 		Config: func() *config.Broker { return config.NewBroker(r.config) },
-		NewID:  r.newID, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Metrics: counts,
+		NewID:  r.newID, Now: r.now, Logger: slog.New(slog.DiscardHandler), Metrics: counts,
 		Offsets: new(metrics.Offsets), ShareState: &r.shares,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -146,6 +148,8 @@ func (r *rig) openLog(int32) (coordinator.Log, error) {
 	}
 	return r.log, nil
 }
+
+func (r *rig) now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
 
 func (r *rig) start() { r.c, r.stop, r.gather = r.coordinator() }
 
@@ -339,6 +343,10 @@ func orNull(s *string) string {
 func init() {
 	commands["advance"] = func(r *rig, c script.Command) string {
 		time.Sleep(script.ParseDuration(c.Arg(0))) // virtual
+		return ""
+	}
+	commands["clock"] = func(r *rig, c script.Command) string {
+		r.ahead.Store(int64(script.ParseDuration(c.Arg(0))))
 		return ""
 	}
 	commands["config"] = func(r *rig, c script.Command) string {

@@ -105,7 +105,7 @@ func (c *Client) sendRequest(ctx context.Context, r route, entries []*Entry, api
 	if err == nil {
 		results = api.decode(resp.Message)
 		if len(results) != len(entries) {
-			err = protocol.ErrUnknownServerError
+			err = protocol.Reject(protocol.ErrUnknownServerError, "The share coordinator's response omits a partition.")
 		}
 	}
 	for i, e := range entries {

@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Options configures a Coordinator.
@@ -18,10 +19,11 @@ type Options struct {
 	// Log returns this broker's replica of a partition of Topic.
 	Log func(partition int32) (coordinator.Log, error)
 	// Prune advances the log start offset of a partition of Topic to a committed offset.
-	Prune  func(partition int32, offset record.Offset) error
-	Config func() *config.Broker // current broker config
-	Now    func() time.Time      // wall clock
-	Logger *slog.Logger
+	Prune   func(partition int32, offset record.Offset) error
+	Config  func() *config.Broker // current broker config
+	Now     func() time.Time      // wall clock
+	Logger  *slog.Logger
+	Tenants *tenant.Ledger // optional
 }
 
 // Coordinator stores the state of the share partitions in the partitions of Topic that this broker leads.
@@ -36,7 +38,7 @@ type Coordinator struct {
 // New returns a Coordinator without state; Run loads it.
 func New(o Options) *Coordinator {
 	return &Coordinator{coordinator.NewRuntime(coordinator.Options{
-		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
+		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger, Tenants: o.Tenants,
 		Codec: record.Codec(config.ShareCoordinatorStateTopicCompressionCodec.In(o.Config())),
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			return &stateMachine{

@@ -12,11 +12,12 @@ import (
 	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Topic is the internal topic that stores the state.
-const Topic = "__share_group_state"
+const Topic = metadata.ShareStateTopic
 
 // groupTopic is the topic of the group coordinators, whose package imports this one.
 const groupTopic = "__consumer_offsets"

@@ -134,7 +134,7 @@ func addErrors(resp *protocol.AddPartitionsToTxnResponse, partitions []Partition
 		code, found := codes[p]
 		switch {
 		case !found:
-			errs[i] = protocol.ErrUnknownServerError
+			errs[i] = errOmittedPartition
 		case code != 0:
 			errs[i] = code
 		}

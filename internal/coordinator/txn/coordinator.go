@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // Topic is the internal topic that stores transaction state.
@@ -36,6 +37,7 @@ type Options struct {
 	Metrics      *metrics.Metrics // optional
 	Now          func() time.Time // wall clock
 	Logger       *slog.Logger
+	Tenants      *tenant.Ledger // optional
 }
 
 // Coordinator coordinates the transactional IDs in the partitions of Topic that this broker leads.
@@ -54,7 +56,7 @@ func New(o Options) *Coordinator {
 	c := &Coordinator{options: &o, machines: make(map[int32]*StateMachine)}
 	c.gauges.open = make(map[*transaction]int64)
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
-		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
+		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger, Tenants: o.Tenants,
 		New:           func(sh *coordinator.Shard) coordinator.StateMachine { return newStateMachine(sh, c) },
 		CommitTimeout: func() time.Duration { return requestTimeout },
 	})

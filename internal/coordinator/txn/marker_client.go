@@ -97,12 +97,14 @@ func (c *MarkerClient) writeTo(ctx context.Context, leader metadata.BrokerID, m 
 		case err != nil:
 			errs[i] = err
 		case !found:
-			errs[i] = protocol.ErrUnknownServerError
+			errs[i] = errOmittedPartition
 		case code != 0:
 			errs[i] = code
 		}
 	}
 }
+
+var errOmittedPartition = protocol.Reject(protocol.ErrUnknownServerError, "Another broker's response omits the partition.")
 
 func markersRequest(m *Markers, indexes []int) *protocol.WriteTxnMarkersRequest {
 	marker := protocol.WriteTxnMarkersRequestWritableTxnMarker{

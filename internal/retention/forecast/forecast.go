@@ -49,6 +49,7 @@ type Partition struct {
 	Rate        float64 // bytes written per second
 	Replicas    []Replica
 	TieredBytes int64 // in the bucket
+	Ages        Ages
 
 	vetoed bool // by a replica that ForBroker has removed
 }
