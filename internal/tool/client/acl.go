@@ -185,5 +185,9 @@ func CheckCanMatch(a acl.ACL) error {
 	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
 		return fmt.Errorf("%s: give each principal separately", a.Principal)
 	}
-	return nil
+	_, principalName, hasType := strings.Cut(a.Principal, ":")
+	if hasType && principalName == "" { // as from an unset variable
+		return fmt.Errorf("principal %s lacks a name after the colon", a.Principal)
+	}
+	return cmp.Or(CheckNewName("principal", a.Principal), CheckNewName("principal", principalName), CheckNewName("resource", a.Name))
 }

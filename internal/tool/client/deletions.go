@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,26 +14,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// PredictDeletions returns a warning for each topic that would keep fewer records after its changes. It judges by the configs,
-// not by the records that the topic has now. It omits the topics whose configs it cannot read, whose changes fail anyway.
+// unreadableConfigsWarning is the prediction for a change of retention whose current value is unknown.
+const unreadableConfigsWarning = "this may delete records, depending on the current configs, which could not be read"
+
+// retentionKey matches the configs of topics and brokers that can decide which records are kept, and a few that cannot.
+var retentionKey = regexp.MustCompile(`retention|cleanup\.policy|compaction\.lag|^remote\.`)
+
+// AffectsRetention returns false if the changes of a topic or a broker certainly delete no record.
+func AffectsRetention(changes []ConfigChange) bool {
+	return slices.ContainsFunc(changes, func(c ConfigChange) bool { return retentionKey.MatchString(c.Key) })
+}
+
+// PredictDeletions returns a warning for each topic that would keep fewer records after its changes, or whose configs it cannot
+// read. It judges by the configs, not by the records that the topic has now; see TopicsWithRecords.
 func PredictDeletions(ctx context.Context, adm Client, changes map[string][]ConfigChange) map[string]string {
-	const topicsPerRequest = 200
+	affected := slices.DeleteFunc(slices.Collect(maps.Keys(changes)), func(topic string) bool { return !AffectsRetention(changes[topic]) })
 	warnings := make(map[string]string)
-	for topics := range slices.Chunk(slices.Collect(maps.Keys(changes)), topicsPerRequest) {
-		described, _ := DescribeConfigs(ctx, adm, topicResources(topics), nil, false)
+	for topics := range slices.Chunk(affected, topicsPerConfigRequest) {
+		configs := readTopicConfigs(ctx, adm, topics)
 		tiers, _ := DescribeTiers(ctx, adm, topics...)
-		for _, topic := range described {
-			before, after := previewTopicChanges(topic.Configs, changes[topic.Name])
+		for _, topic := range topics {
+			if configs[topic] == nil {
+				warnings[topic] = unreadableConfigsWarning
+				continue
+			}
+			before, after := previewTopicChanges(configs[topic], changes[topic])
 			var defaults config.Map
 			isUnset := func(k *config.Key) bool { return k.IsSet(before) && !k.IsSet(after) }
 			if isUnset(config.RetentionMs.Key) || isUnset(config.RetentionBytes.Key) || isUnset(config.CleanupPolicy.Key) {
 				// A topic's synonyms lack those with other units, such as log.retention.hours.
 				defaults, _ = previewChanges(config.Brokers, readBrokerConfigs(ctx, adm, ""), nil)
 			}
+			deleted := listDeletions(before, config.Inherited{Overrides: after, Broker: defaults}, tiers[topic] != nil)
 			if defaults != nil && len(defaults) == 0 {
-				warnings[topic.Name] = "this may delete records, depending on the brokers' defaults, which could not be read"
-			} else if warning := describeDeletions(before, config.Inherited{Overrides: after, Broker: defaults}, tiers[topic.Name] != nil); warning != "" {
-				warnings[topic.Name] = warning
+				warnings[topic] = "this may delete records, depending on the brokers' defaults, which could not be read"
+			} else if len(deleted) > 0 {
+				warnings[topic] = describeDeletions(deleted)
 			}
 		}
 	}
@@ -73,14 +91,28 @@ func previewTopicChanges(entries []ConfigEntry, changes []ConfigChange) (before,
 // PredictDefaultDeletions is like PredictDeletions for the configs of a broker, or of the cluster if the ID is empty. It returns a
 // warning for the topics that inherit those configs, and one for the online backup. Each is "" if nothing would be deleted.
 func PredictDefaultDeletions(ctx context.Context, adm Client, brokerID string, changes []ConfigChange) (inTopics, inBackup string) {
-	before, after := previewChanges(config.Brokers, readBrokerConfigs(ctx, adm, brokerID), changes)
+	if !AffectsRetention(changes) {
+		return "", ""
+	}
+	current := readBrokerConfigs(ctx, adm, brokerID)
+	if current == nil {
+		return unreadableConfigsWarning, ""
+	}
+	before, after := previewChanges(config.Brokers, current, changes)
 	age := config.BackupRetentionMs.In(after)
 	if config.RemoteStorageURL.In(before) != "" && age < config.BackupRetentionMs.In(before) {
 		inBackup = "this deletes the checkpoints older than " + formatMillis(float64(age.Milliseconds())) +
 			", and with them the deleted topics and records that no newer checkpoint contains. " +
 			"The deletion begins in a day, or when you run `jocko backup expire`"
 	}
-	return describeDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after}, false), inBackup
+	deleted := listDeletions(config.Inherited{Broker: before}, config.Inherited{Broker: after}, false)
+	if config.IsRetentionHeld(before) && !config.IsRetentionHeld(after) {
+		deleted = append(deleted, "the records and the groups' offsets that are past their retention")
+	}
+	if ceiling := config.LogRetentionDiskUsagePercent.In(after); ceiling < config.LogRetentionDiskUsagePercent.In(before) {
+		deleted = append(deleted, fmt.Sprintf("the oldest records while the logs use more than %d%% of a disk", ceiling))
+	}
+	return describeDeletions(deleted), inBackup
 }
 
 // readBrokerConfigs returns the configs of a broker, or of any one if the ID is empty. It returns nil if that fails.
@@ -127,8 +159,8 @@ func previewChanges(keys *config.Set, entries []ConfigEntry, changes []ConfigCha
 	return before, after
 }
 
-func describeDeletions(before config.Lookup, after config.Inherited, isTiered bool) string {
-	deleted := listDeletions(before, after, isTiered)
+// describeDeletions formats a result of listDeletions as a warning, or returns "" if nothing is deleted.
+func describeDeletions(deleted []string) string {
 	if len(deleted) == 0 {
 		return ""
 	}

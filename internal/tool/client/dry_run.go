@@ -267,8 +267,8 @@ func CheckTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error
 	for i := range plan {
 		line := &plan[i]
 		err := rejections[line.Topic]
-		if err == nil && line.Before > ends[line.Topic][line.Partition] {
-			err = kerr.OffsetOutOfRange
+		if end := ends[line.Topic][line.Partition]; err == nil && line.Before > end {
+			err = WithMessage(kerr.OffsetOutOfRange, fmt.Sprintf("the partition ends at offset %d", end))
 		}
 		if err != nil {
 			failed = errors.Join(failed, line.fail(err))

@@ -31,9 +31,9 @@ import (
 )
 
 // ErrorText formats err for the user. It replaces the text of wrapped library errors, such as "dial tcp 127.0.0.1:1:
-// connect: connection refused", with a simpler message and keeps the rest.
+// connect: connection refused", with a simpler message and keeps the rest. See formatLines for line breaks.
 func ErrorText(err error) string {
-	text := err.Error()
+	text := formatLines(err)
 	walkErrors(err, func(cause error) bool {
 		simple := simplifyError(cause)
 		if simple == "" {
@@ -75,6 +75,9 @@ var patternReplacements = []struct {
 	{regexp.MustCompile(`invalid (?:large|negative) response size .*`), "the response is not valid in the Kafka protocol: " + CheckProtocol},
 	// A broker's message may hold the text of an fs.PathError.
 	{regexp.MustCompile(`: (?:open|read|write|sync|mkdir|remove|truncate) (/\S+: )`), ": $1"},
+	// The schema registry's client embeds the errors of net/http as text.
+	{regexp.MustCompile(`\b(?:Get|Post|Put|Delete) "(https?://[^"]*)": `), "$1: "},
+	{regexp.MustCompile(`(?:net/http: request canceled|context deadline exceeded)[a-z ]*\(Client\.Timeout [a-z ]*\)`), "timed out waiting for a response"},
 	{regexp.MustCompile(`server signature mismatch; .*`), "the broker could not prove that it knows the password"},
 	{regexp.MustCompile(`server sent authentication error "(.*)"`), "the broker rejected the login: $1"},
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,7 +19,9 @@ type GroupOffset struct {
 	Current   *int64 `json:"current"` // committed offset, or a share group's start offset; null if none
 	// End is the high watermark, or null if the leader did not return it or the topic was deleted.
 	End *int64 `json:"end"`
-	Lag *int64 `json:"lag"` // null if Current or End is null
+	Lag *int64 `json:"lag"` // the offsets that the group can still read; null if Current or End is null
+	// DeletedUnread counts the offsets from Current to the log start offset, which were deleted before the group read them.
+	DeletedUnread int64 `json:"deleted_unread,omitempty"`
 	// LagSeconds is the age of the oldest unread record: 0 without lag, and null if unknown.
 	LagSeconds *float64 `json:"lag_seconds"`
 	Metadata   string   `json:"metadata"`
@@ -35,6 +38,8 @@ type Lag struct {
 	End        *int64   `json:"end,omitempty"`
 	LagSeconds *float64 `json:"lag_seconds"` // see MaxLagSeconds
 	Lag        *int64   `json:"lag"`         // null if unknown; sums skip unknown partitions
+	// DeletedUnread is the sum of GroupOffset.DeletedUnread.
+	DeletedUnread int64 `json:"deleted_unread,omitempty"`
 	// Partial is set if the lag of a partition is missing because its broker is unavailable. A sum is then a lower bound.
 	Partial bool `json:"partial,omitempty"`
 }
@@ -81,8 +86,40 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 			g.Partial = g.Partial || !isAvailable
 		}
 	}
+	if err := incomplete.Absorb(subtractDeleted(ctx, adm, groups)); err != nil {
+		return err
+	}
 	addLagSeconds(ctx, adm, groups)
 	return incomplete.Err()
+}
+
+// subtractDeleted moves the offsets below the log start offset from each Lag to DeletedUnread. It fails like ListLeaderOffsets.
+// A Lag whose start offset is unavailable stays unchanged.
+func subtractDeleted(ctx context.Context, adm Client, groups []Group) error {
+	lagging := make(map[health.PartitionID][]*GroupOffset)
+	for i := range groups {
+		for j := range groups[i].Partitions {
+			p := &groups[i].Partitions[j]
+			if p.Current != nil && p.End != nil && *p.Current < *p.End {
+				id := health.PartitionID{Topic: p.Topic, Partition: p.Partition}
+				lagging[id] = append(lagging[id], p)
+			}
+		}
+	}
+	if len(lagging) == 0 {
+		return nil
+	}
+	starts, err := ListLeaderOffsets(ctx, adm, slices.Collect(maps.Keys(lagging)), At(AtEarliest), 0)
+	for id, positions := range lagging {
+		start, isListed := starts.Lookup(id.Topic, id.Partition)
+		for _, p := range positions {
+			if isListed && start.Err == nil && *p.Current < start.Offset {
+				p.DeletedUnread = start.Offset - *p.Current
+				p.Lag = new(min(*p.Lag, max(*p.End-start.Offset, 0))) // a share group's lag may already be lower
+			}
+		}
+	}
+	return err
 }
 
 // estimateRows returns the bytes to charge for groupOffsets. Each row of an assigned partition repeats names that the
@@ -172,6 +209,7 @@ func LagsBy(by string, groups []Group) []Lag {
 			default:
 				lags[last].Lag = addKnown(lags[last].Lag, p.Lag)
 			}
+			lags[len(lags)-1].DeletedUnread += p.DeletedUnread
 			if g.Partial && p.Lag == nil {
 				lags[len(lags)-1].Partial = true
 			}

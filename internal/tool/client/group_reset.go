@@ -31,7 +31,13 @@ type Resetter struct {
 	Scopes []TopicScope // if nil and File is nil, all committed partitions
 	File   map[string]map[int32]int64
 	Share  bool // the group must be a share group, and is created as one if it does not exist
+	// Previewed holds the committed offsets that the user saw when confirming the reset, by topic and partition, with -1 for none.
+	// If one of them has changed, Run commits nothing and fails with ErrGroupMoved.
+	Previewed map[string]map[int32]int64
 }
+
+// ErrGroupMoved means that a reset would skip or repeat other records than its preview showed.
+var ErrGroupMoved = errors.New("the committed offset has changed since the preview, so nothing was reset")
 
 // Run plans the reset and, if execute is set, commits it. found is the group, or nil if the lookup failed with
 // lookupErr.
@@ -83,9 +89,11 @@ func (r *Resetter) checkAllowed(found *Group, lookupErr error) error {
 	case found == nil && (!errors.Is(lookupErr, kerr.GroupIDNotFound) || r.Scopes == nil &&
 		r.File == nil):
 		return lookupErr
-	case found != nil && r.Share && found.Type != GroupShare:
+	case found == nil: // the reset creates the group
+		return CheckNewName("group", r.Group)
+	case r.Share && found.Type != GroupShare:
 		return fmt.Errorf("group %s is a %s group, not a share group", r.Group, found.Type)
-	case found != nil && found.State != "Empty" && found.State != "Dead":
+	case found.State != "Empty" && found.State != "Dead":
 		return fmt.Errorf("group %s is in state %s and has %s: %w",
 			r.Group, found.State, Plural(int64(len(found.Members)), "member"), kerr.NonEmptyGroup)
 	}
@@ -136,6 +144,9 @@ func (r *Resetter) planTopic(ctx context.Context, topic string, partitions []int
 		}
 		if o, ok := committed.Lookup(topic, p); ok && o.Err == nil && o.At >= 0 {
 			bounds.current, line.Current = o.At, new(o.At)
+		}
+		if previewed, ok := r.Previewed[topic][p]; ok && previewed != bounds.current {
+			return nil, fmt.Errorf("%s: %w", PartitionName(topic, p), ErrGroupMoved)
 		}
 		if line.Offset, line.Note, err = r.Target.resolve(bounds); err != nil {
 			return nil, fmt.Errorf("%s: %w", PartitionName(topic, p), err)

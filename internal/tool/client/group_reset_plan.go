@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // ResetPlan holds offsets by group, topic and partition.
@@ -14,7 +16,7 @@ type ResetPlan map[string]map[string]map[int32]int64
 // ParseResetPlan parses CSV lines of group,topic,partition,offset. If groups has exactly one element, the group
 // column is optional. Errors include the line number.
 func ParseResetPlan(in io.Reader, groups []string) (ResetPlan, error) {
-	r := csv.NewReader(in)
+	r := csv.NewReader(textfile.NewReader(in))
 	r.FieldsPerRecord, r.TrimLeadingSpace, r.ReuseRecord = -1, true, true
 	plan := ResetPlan{}
 	for {
@@ -43,7 +45,7 @@ func (p ResetPlan) add(fields []string, groups int) error {
 		return fmt.Errorf("want topic,partition,offset or group,topic,partition,offset, not %s",
 			Plural(int64(len(fields)), "field"))
 	}
-	group, topic := fields[0], fields[1]
+	group, topic := unescapeCell(fields[0]), unescapeCell(fields[1])
 	partition, err := strconv.ParseInt(fields[2], 10, 32)
 	if err != nil || partition < 0 {
 		return fmt.Errorf("%q is not a partition number", fields[2])
@@ -66,12 +68,12 @@ func (p ResetPlan) add(fields []string, groups int) error {
 }
 
 // WriteResetPlan writes a plan in the format read by ParseResetPlan and kafka-consumer-groups. If singleGroup is
-// set, it omits the group column. It returns the error of w.
+// set, it omits the group column. It escapes a name that a spreadsheet would evaluate. It returns the error of w.
 func WriteResetPlan(w io.Writer, plan []OffsetReset, singleGroup bool) error {
 	out := csv.NewWriter(w)
 	for _, r := range plan {
 		fields := []string{
-			r.Group, r.Topic, strconv.Itoa(int(r.Partition)),
+			escapeCell(r.Group), escapeCell(r.Topic), strconv.Itoa(int(r.Partition)),
 			strconv.FormatInt(r.Offset, 10),
 		}
 		if singleGroup {

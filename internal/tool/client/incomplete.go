@@ -61,12 +61,14 @@ func (m *Missing) describe() string {
 	return text + ": " + m.Reason
 }
 
-func (in *Incomplete) Error() string {
-	lines := []string{"the result is incomplete; it lacks:"}
+func (in *Incomplete) Error() string { return in.list().Error() }
+
+func (in *Incomplete) list() error {
+	var missing []string
 	for i := range in.Missing {
-		lines = append(lines, in.Missing[i].Text)
+		missing = append(missing, in.Missing[i].Text)
 	}
-	return strings.Join(lines, "\n  ")
+	return ListError("the result is incomplete; it lacks", missing...)
 }
 
 // Unwrap returns the causes.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,10 +12,10 @@ import (
 
 // removalImpact describes the partitions that have a replica on a node.
 type removalImpact struct {
-	total        int    // all partitions with a replica on the node
-	onlyReplica  int    // those with no other replica
-	onlyEligible int    // other leaderless partitions for which only this node is eligible to lead
-	listing      string // a line for each topic, with the names of its partitions; starts with a newline
+	total        int      // all partitions with a replica on the node
+	onlyReplica  int      // those with no other replica
+	onlyEligible int      // other leaderless partitions for which only this node is eligible to lead
+	listing      []string // a line for each topic, with the names of its partitions
 }
 
 // assessRemoval finds the partitions that would lose a replica if node were removed.
@@ -24,7 +25,6 @@ func assessRemoval(ctx context.Context, adm Client, node int32) (impact removalI
 		return impact, err
 	}
 	leaderless := false
-	var listing strings.Builder
 	for _, t := range topics.Sorted() {
 		var names []string
 		for _, p := range t.Partitions.Sorted() {
@@ -40,10 +40,9 @@ func assessRemoval(ctx context.Context, adm Client, node int32) (impact removalI
 		}
 		if len(names) > 0 {
 			impact.total += len(names)
-			listing.WriteString("\n  " + strings.Join(names, ", "))
+			impact.listing = append(impact.listing, strings.Join(names, ", "))
 		}
 	}
-	impact.listing = listing.String()
 	if leaderless {
 		impact.onlyEligible, err = countOnlyEligible(ctx, adm, node)
 	}
@@ -70,8 +69,8 @@ func (i removalImpact) check(node int32) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%s. Use --force to remove it anyway.\nPartitions with a replica on node %d:%s",
-		reason, node, i.listing)
+	return errors.Join(LinesError(reason+". Use --force to remove it anyway."),
+		ListError(fmt.Sprint("Partitions with a replica on node ", node), i.listing...))
 }
 
 // countOnlyEligible counts the leaderless, replicated partitions for which node is the only eligible leader.

@@ -88,11 +88,18 @@ func ParseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
 }
 
 // CheckQuotaChange rejects an unknown key, and a user name with a principal type, which brokers accept but never match.
-// The error names the offending key or user.
+// If the entry sets a quota, its names must also pass CheckNewName. The error names the offending key or user.
 func CheckQuotaChange(entry kadm.AlterClientQuotaEntry) error {
+	setsQuota := slices.ContainsFunc(entry.Ops, func(op kadm.AlterClientQuotaOp) bool { return !op.Remove })
 	for _, c := range entry.Entity {
-		if c.Type == quota.UserType && c.Name != nil && strings.HasPrefix(*c.Name, "User:") {
+		if c.Name == nil {
+			continue
+		}
+		if c.Type == quota.UserType && strings.HasPrefix(*c.Name, "User:") {
 			return fmt.Errorf("user %s: give the name without the principal type", *c.Name)
+		}
+		if err := CheckNewName(c.Type, *c.Name); err != nil && setsQuota {
+			return err
 		}
 	}
 	for _, op := range entry.Ops {

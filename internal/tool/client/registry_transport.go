@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -52,6 +53,13 @@ func (t registryTransport) send(ctx context.Context, req *protocol.DescribeClust
 	if err != nil || first.RegistryStatus != 0 {
 		return first, err
 	}
+	if req.RegistryMethod == http.MethodGet {
+		resp, err := t.sendToAll(ctx, req, first)
+		if errors.Is(err, ErrNoRegistry) {
+			err = t.explainMissingRegistry(ctx)
+		}
+		return resp, err
+	}
 	for _, b := range first.Brokers {
 		to := t.adm.ToBroker(Broker{ID: b.BrokerId, Host: b.Host, Port: b.Port})
 		isDeletion := req.RegistryMethod == http.MethodDelete
@@ -65,6 +73,55 @@ func (t registryTransport) send(ctx context.Context, req *protocol.DescribeClust
 		}
 	}
 	return nil, ErrNoRegistry
+}
+
+// sendToAll sends a request that changes nothing to all brokers at once, and returns the first response of a registry. Each
+// producer checks for its topic's schema, and must not wait for a large cluster's brokers in turn.
+func (t registryTransport) sendToAll(ctx context.Context, req *protocol.DescribeClusterRequest, cluster *protocol.DescribeClusterResponse,
+) (*protocol.DescribeClusterResponse, error) {
+	if len(cluster.Brokers) == 1 { // That broker has responded already.
+		return nil, ErrNoRegistry
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	outcomes := make(chan outcome[*protocol.DescribeClusterResponse], len(cluster.Brokers))
+	for _, b := range cluster.Brokers {
+		go func() {
+			own, resp := *req, new(protocol.DescribeClusterResponse)
+			err := sendExtended(ctx, t.adm.ToBroker(Broker{ID: b.BrokerId, Host: b.Host, Port: b.Port}), &own, resp)
+			outcomes <- outcome[*protocol.DescribeClusterResponse]{resp, err}
+		}()
+	}
+	for range cluster.Brokers {
+		if o := <-outcomes; o.err == nil && o.value.RegistryStatus != 0 || o.err != nil && ctx.Err() != nil {
+			return o.value, o.err
+		}
+	}
+	return nil, ErrNoRegistry
+}
+
+// explainMissingRegistry returns ErrNoRegistry, unless a Jocko cluster has stored schemas and the registry may run on a broker that
+// is unavailable. A producer would otherwise send plain text to a topic with a schema while that broker restarts.
+func (t registryTransport) explainMissingRegistry(ctx context.Context) error {
+	if _, _, err := LookupTopic(ctx, t.adm, "_schemas", nil); err != nil {
+		return cmp.Or(ctx.Err(), ErrNoRegistry)
+	}
+	brokers, err := ListRegisteredBrokers(ctx, t.adm)
+	if err != nil {
+		return err
+	}
+	isJocko, unavailable := QueryBrokers(ctx, t.adm, "schema registry", brokers, func(ctx context.Context, b Broker) ([]bool, error) {
+		resp, err := newAPIVersionsRequest().RequestWith(ctx, t.adm.ToBroker(b))
+		if err != nil {
+			return nil, err
+		}
+		isVersion := func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == jockoVersionFeature }
+		return []bool{slices.ContainsFunc(resp.SupportedFeatures, isVersion)}, nil
+	})
+	if unavailable == nil || !slices.Contains(isJocko, true) {
+		return ErrNoRegistry
+	}
+	return errors.New("the cluster has the topic _schemas, but no available broker runs the schema registry: see `jocko broker list`")
 }
 
 // selectBroker avoids a broker that hangs. Only a GET request may reach two brokers.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
@@ -240,12 +241,29 @@ func (s *modelBuilder) addTopic(t *kadm.TopicDetail, configs *Configs) {
 			}
 		}
 		if o, ok := s.oldest.Lookup(t.Topic, p.Partition); ok && o.Err == nil && o.Timestamp > 0 {
-			part.Rate = retention.WriteRate(part.Size(), s.now.Sub(time.UnixMilli(o.Timestamp)))
+			part.Ages.Oldest = s.now.Sub(time.UnixMilli(o.Timestamp))
+			part.Rate = retention.WriteRate(part.Size(), part.Ages.Oldest)
 		}
 		out.Partitions = append(out.Partitions, part)
 	}
 	s.Topics, s.topics = append(s.Topics, out), append(s.topics, overrides)
 	s.apply(len(s.Topics) - 1)
+}
+
+// MeasureNewest sets the age of the newest record in each partition of a topic, which Survey leaves at 0. An age also stays 0 if
+// the partition is unavailable, or if its broker is older than Kafka 3.0.
+func (s *ClusterModel) MeasureNewest(ctx context.Context, adm Client, topic int) {
+	t := &s.Topics[topic]
+	ids := make([]health.PartitionID, len(t.Partitions))
+	for i := range ids {
+		ids[i] = health.PartitionID{Topic: t.Name, Partition: int32(i)}
+	}
+	newest, _ := EstimateLeaderOffsets(ctx, adm, ids, At(AtMaxTimestamp)) // Survey has reported the unavailable partitions.
+	for i := range t.Partitions {
+		if o, ok := newest.Lookup(t.Name, int32(i)); ok && o.Err == nil && o.Timestamp > 0 {
+			t.Partitions[i].Ages.Newest = time.Since(time.UnixMilli(o.Timestamp))
+		}
+	}
 }
 
 // Find returns the index of a topic, or -1 if it does not exist.

@@ -17,11 +17,13 @@ func Plural(n int64, noun string) string {
 
 // ShellQuote returns s as one word of a POSIX shell command.
 func ShellQuote(s string) string {
-	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/=,@-") == "" {
+	startsExpansion := strings.HasPrefix(s, "=") // in zsh
+	if s != "" && !startsExpansion && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/=,@-") == "" {
 		return s
 	}
 	if IsPrintable(s) {
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		// Backslashes stand outside the quotes too, because fish reads them as escapes even inside.
+		return "'" + strings.NewReplacer("'", `'\''`, `\`, `'\\'`).Replace(s) + "'"
 	}
 	// The result has no quote of its own, so a shell that lacks $'...' also takes it as one literal word.
 	var escaped strings.Builder

@@ -1,11 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
 	"maps"
-	"path"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -44,9 +45,15 @@ func ConfigChanges(set map[string]string, unset []string) (changes []ConfigChang
 // DeleteTopics deletes topics. failed has an entry for each: its error, or nil. warnings has the controller's message for each topic that
 // was deleted although its last records could not be backed up. DeleteTopics fails if the request does.
 func DeleteTopics(ctx context.Context, adm Client, topics []string) (failed map[string]error, warnings map[string]string, _ error) {
-	responses, err := adm.DeleteTopics(ctx, topics...)
-	failed = make(map[string]error, len(responses))
+	failed = make(map[string]error, len(topics))
 	warnings = make(map[string]string)
+	for _, topic := range slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !IsInternalTopic(topic) }) {
+		var err error
+		if failed[topic], err = deleteTopicByID(ctx, adm, topic); err != nil {
+			return nil, nil, err
+		}
+	}
+	responses, err := adm.DeleteTopics(ctx, slices.DeleteFunc(slices.Clone(topics), IsInternalTopic)...)
 	for topic, r := range responses {
 		failed[topic] = WithMessage(r.Err, r.ErrMessage)
 		if r.Err == nil && r.ErrMessage != "" {
@@ -54,6 +61,27 @@ func DeleteTopics(ctx context.Context, adm Client, topics []string) (failed map[
 		}
 	}
 	return failed, warnings, err
+}
+
+// deleteTopicByID is for an internal topic, which Jocko does not delete by its name. It returns the topic's error, and that of
+// a request.
+func deleteTopicByID(ctx context.Context, adm Client, topic string) (rejection, _ error) {
+	details, err := adm.ListTopicsWithInternal(ctx, topic)
+	if err != nil || details[topic].Err != nil {
+		return details[topic].Err, err
+	}
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TimeoutMillis = int32(min(adm.Timeout().Milliseconds(), math.MaxInt32))
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: details[topic].ID}}
+	req.TopicNames = []string{topic} // for a broker that knows no IDs
+	resp, err := req.RequestWith(ctx, adm.Wire)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		rejection = cmp.Or(rejection, CodeError(t.ErrorCode, t.ErrorMessage))
+	}
+	return rejection, nil
 }
 
 // TopicSummary is one topic of `topic list --format json`.
@@ -89,7 +117,7 @@ func matchTopics(ctx context.Context, adm Client, pattern string, internal bool)
 	}
 	var topics []kadm.TopicDetail
 	for _, t := range details.Sorted() {
-		if ok, _ := path.Match(pattern, t.Topic); !ok || t.IsInternal && !internal {
+		if !MatchName(pattern, t.Topic) || t.IsInternal && !internal {
 			continue
 		}
 		if t.Err != nil {

@@ -13,13 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // Trim is the deletion of records from one partition.
 type Trim struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Before is the offset below which records are deleted, or -1 for the high watermark.
+	// Before is the offset below which records are deleted. Only ParseTrims returns -1, for the high watermark.
 	Before int64  `json:"before"`
 	Start  int64  `json:"start"`  // log start offset; updated after a successful trim
 	Result string `json:"result"` // planned, trimmed, failed
@@ -33,7 +35,8 @@ type TrimPoint struct {
 }
 
 // PlanTrims resolves before to an offset in each partition and returns the sorted plan. A time after the last record
-// means the end of the log. It fails if an offset of any partition cannot be listed.
+// means the current end of the log, so executing the plan keeps the records that arrive later. It fails
+// if an offset of any partition cannot be listed.
 func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	before TrimPoint,
 ) ([]Trim, error) {
@@ -43,15 +46,23 @@ func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 		if err != nil {
 			return nil, err
 		}
-		var found map[int32]int64
+		var found, ends map[int32]int64
 		if !before.Absolute {
+			// The ends are listed first. Otherwise they could include a record that is newer than the time.
+			if ends, err = offsetsAt(ctx, adm, topic, ids, AtLatest); err != nil {
+				return nil, err
+			}
 			if found, err = offsetsAt(ctx, adm, topic, ids, before.At); err != nil {
 				return nil, err
 			}
 		}
 		for _, id := range ids {
 			line := Trim{Topic: topic, Partition: id, Before: before.At, Start: starts[id]}
-			if !before.Absolute {
+			switch {
+			case before.Absolute:
+			case found[id] < 0:
+				line.Before = ends[id]
+			default:
 				line.Before = found[id]
 			}
 			plan = append(plan, line)
@@ -60,9 +71,9 @@ func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	return sortTrims(plan), nil
 }
 
-// AddStartOffsets fills in the log start offsets of a plan that was read from a file. It fails like LookupTopic, or if
-// an offset cannot be listed.
-func AddStartOffsets(ctx context.Context, adm Client, plan []Trim) error {
+// ResolveTrims completes a plan that was read from a file: it fills in the log start offsets, and replaces -1 with the high
+// watermark. It fails like LookupTopic, or if an offset cannot be listed.
+func ResolveTrims(ctx context.Context, adm Client, plan []Trim) error {
 	byTopic := map[string][]int32{}
 	for _, line := range plan {
 		byTopic[line.Topic] = append(byTopic[line.Topic], line.Partition)
@@ -75,9 +86,18 @@ func AddStartOffsets(ctx context.Context, adm Client, plan []Trim) error {
 		if err != nil {
 			return err
 		}
+		ends, err := offsetsAt(ctx, adm, topic, ids, AtLatest)
+		if err != nil {
+			return err
+		}
 		for i := range plan {
-			if plan[i].Topic == topic {
-				plan[i].Start = starts[plan[i].Partition]
+			line := &plan[i]
+			if line.Topic != topic {
+				continue
+			}
+			line.Start = starts[line.Partition]
+			if line.Before < 0 {
+				line.Before = ends[line.Partition]
 			}
 		}
 	}
@@ -185,7 +205,7 @@ func ParseTrims(in io.Reader) ([]Trim, error) {
 		} `json:"partitions"`
 		Version *int `json:"version"`
 	}
-	d := json.NewDecoder(in)
+	d := json.NewDecoder(textfile.NewReader(in))
 	d.DisallowUnknownFields()
 	err := d.Decode(&file)
 	if errors.Is(err, io.EOF) {

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -9,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/redact"
 )
 
@@ -22,18 +25,41 @@ var (
 	sizeKey = regexp.MustCompile(`(^|\.)bytes($|\.)|\.buffer\.size$|\.throttled\.rate$`)
 	// numberWithUnit matches a value that starts with a digit and ends with a letter.
 	numberWithUnit = regexp.MustCompile(`^[0-9].*[A-Za-z]$`)
-	byteCount      = regexp.MustCompile(`^([0-9]*\.?[0-9]+(?:e[0-9]+)?) *(?:([kmgt])(i?))?b?$`)
+	// groupedNumber and wordDuration match what the tools display, such as "1,000" and "2 days".
+	groupedNumber = regexp.MustCompile(`^[1-9][0-9]{0,2}(,[0-9]{3})+$`)
+	wordDuration  = regexp.MustCompile(`^([0-9]+) *(millisecond|second|minute|hour|day)s?$`)
+	byteCount     = regexp.MustCompile(`^([0-9]*\.?[0-9]+(?:e[0-9]+)?) *(?:([kmgt])(i?))?b?$`)
 )
 
-// convertUnit converts a config value such as 64MB or 7d to a plain number in the key's unit. Values without a unit,
-// and the values of keys that are neither sizes nor durations, are returned unchanged for the broker to validate.
+// unitSymbols maps the units of wordDuration to those of ParseAge.
+var unitSymbols = map[string]string{"millisecond": "ms", "second": "s", "minute": "m", "hour": "h", "day": "d"}
+
+// isIntegerConfig reports whether a key is a known config of topics or brokers whose value is one integer.
+func isIntegerConfig(name string) bool {
+	key := cmp.Or(config.Topics.Get(name), config.Brokers.Get(name))
+	return key != nil && (key.Type == config.TypeInt || key.Type == config.TypeLong)
+}
+
+// convertUnit converts a config value such as 64MB or 7d to a plain number in the key's unit. It also accepts each exact
+// result of FormatConfigValue, and digits that are grouped by commas. Other values are returned unchanged for the broker to
+// validate.
 func convertUnit(key, value string) (string, error) {
 	trimmed := strings.TrimSpace(value)
-	if !numberWithUnit.MatchString(trimmed) {
+	switch {
+	case trimmed == noLimit && isRetentionLimit(key):
+		return "-1", nil
+	case trimmed == noLimit && isIntegerConfig(key):
+		return strconv.FormatInt(math.MaxInt64, 10), nil
+	case groupedNumber.MatchString(trimmed) && isIntegerConfig(key):
+		return strings.ReplaceAll(trimmed, ",", ""), nil
+	case !numberWithUnit.MatchString(trimmed):
 		return value, nil
 	}
 	unitName := key[strings.LastIndex(key, ".")+1:]
 	if unit, ok := durationUnits[unitName]; ok {
+		if m := wordDuration.FindStringSubmatch(trimmed); m != nil {
+			trimmed = m[1] + unitSymbols[m[2]]
+		}
 		d, ok := ParseAge(trimmed)
 		if !ok {
 			return "", fmt.Errorf("invalid duration %q: want 500ms, 90s, 1h30m or 7d, up to 31 years", value)
@@ -59,6 +85,9 @@ func ParseBytes(s string) (int64, error) {
 	s = strings.TrimSuffix(strings.TrimSpace(s), "/s")
 	if s == "" {
 		return 0, nil
+	}
+	if groupedNumber.MatchString(s) {
+		s = strings.ReplaceAll(s, ",", "")
 	}
 	m := byteCount.FindStringSubmatch(strings.ToLower(s))
 	if m == nil {
@@ -123,7 +152,7 @@ func ParseSettings(args []string) (map[string]string, error) {
 		key, value, ok := strings.Cut(w, "=")
 		key = strings.TrimSpace(key)
 		if !ok || key == "" {
-			return nil, fmt.Errorf("%q is not of the form key=value", redact.MalformedSetting(w))
+			return nil, newMalformedSettingError(w)
 		}
 		if _, duplicate := settings[key]; duplicate {
 			return nil, fmt.Errorf("%s is set twice", key)
@@ -135,4 +164,16 @@ func ParseSettings(args []string) (map[string]string, error) {
 		settings[key] = value
 	}
 	return settings, nil
+}
+
+// newMalformedSettingError quotes only the key of a setting, because the rest may be a secret.
+func newMalformedSettingError(setting string) error {
+	switch key, isShortened := strings.CutSuffix(redact.MalformedSetting(setting), redact.Hidden); {
+	case !isShortened:
+		return fmt.Errorf("%q is not of the form key=value", key)
+	case key == "":
+		return errors.New("a setting is not of the form key=value")
+	default:
+		return fmt.Errorf("the setting that begins with %q is not of the form key=value", key)
+	}
 }

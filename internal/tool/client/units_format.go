@@ -10,6 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
+const noLimit = "no limit"
+
 // FormatConfigValue returns the value of a duration or size config with a unit, such as "7 days" or "1 GiB". A value that
 // has to be rounded starts with "about". The result is empty for other configs, and for special values that it does not
 // know.
@@ -20,7 +22,7 @@ func FormatConfigValue(key, value string) string {
 	case err != nil, !isDuration && !sizeKey.MatchString(key):
 		return ""
 	case n == math.MaxInt64, n == -1 && isRetentionLimit(key):
-		return "no limit"
+		return noLimit
 	case n <= 0:
 		return ""
 	case isDuration:

@@ -25,3 +25,28 @@ func TestFormatConfigValue(t *testing.T) {
 		}
 	}
 }
+
+func TestDisplayedValuesAreValidInput(t *testing.T) {
+	for key, values := range map[string][]string{
+		"retention.ms":    {"-1", "1", "1500", "1000", "120000", "3600000", "172800000"},
+		"retention.bytes": {"-1", "512", "1000000", "1073741824"},
+		"flush.ms":        {"9223372036854775807"},
+	} {
+		for _, value := range values {
+			displayed := FormatConfigValue(key, value)
+			if got, err := ParseSettings([]string{key + "=" + displayed}); err != nil || got[key] != value {
+				t.Errorf("%s=%s: got %q, %v; want %s", key, displayed, got[key], err, value)
+			}
+		}
+	}
+	for _, test := range [][3]string{
+		{"flush.messages", "1,000", "1000"},
+		{"retention.ms", "86,400,000", "86400000"},
+		{"retention.ms", "1,5", "1,5"},
+		{"plugin.broker.ids", "1,100", "1,100"},
+	} {
+		if got, err := convertUnit(test[0], test[1]); err != nil || got != test[2] {
+			t.Errorf("%s=%s: got %q, %v; want %s", test[0], test[1], got, err, test[2])
+		}
+	}
+}

@@ -50,8 +50,12 @@ func ListUsers(ctx context.Context, adm Client) ([]User, error) {
 	return users, nil
 }
 
-// CheckUser returns an error unless the user's existence is as given.
+// CheckUser returns an error unless the user's existence is as given. A user that must not exist is about to be created,
+// so its name must also pass CheckNewUserName.
 func CheckUser(ctx context.Context, adm Client, user string, exists bool) error {
+	if err := CheckNewUserName(user); err != nil && !exists {
+		return err
+	}
 	switch credentials, err := describeUser(ctx, adm, user); {
 	case err != nil:
 		return err

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"reflect"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -43,6 +44,9 @@ func (c *Console) addRoutes() {
 		limits := c.classes[r.class]
 		if limits.throttled {
 			r.handle = c.admin.delayCalls(r.handle)
+		}
+		if r.class.isChange() {
+			r.handle = c.changes.executeOnce(r.handle)
 		}
 		if r.class.isChange() && c.opt.ReadOnly {
 			r.handle = rejectChange
@@ -85,7 +89,7 @@ func (c *Console) serve(route route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := c.sessions.find(r)
 		if s == nil {
-			writeError(w, errNotLoggedIn)
+			c.rejectAnonymous(w)
 			return
 		}
 		charge := &bufferCharge{buffers: c.buffers, owner: s.owner}
@@ -155,7 +159,7 @@ func (c *Console) executeCall(route route, s *session, charge *bufferCharge, w h
 		return nil, statusErrorf(http.StatusUnprocessableEntity, "%s; use the command line", client.ErrorText(err))
 	}
 	if err != nil {
-		return nil, client.FlattenShardErrors(err)
+		return nil, addMissingPermission(route.path, client.FlattenShardErrors(err))
 	}
 	response, err := encodeResult(w.Header(), result, charge, limits.responseBytes)
 	if err != nil && route.class.isChange() {
@@ -225,8 +229,15 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 func decodeJSON(body []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
-		return invalidf("invalid request: %v", err)
+	err := d.Decode(v)
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		field := mismatch.Field[strings.LastIndexByte(mismatch.Field, '.')+1:]
+		if number, ok := strings.CutPrefix(mismatch.Value, "number "); ok {
+			return invalidf("%s: %s is too large, or is not a whole number", field, number)
+		}
+	}
+	if err != nil {
+		return invalidf("invalid request: %s", client.ErrorText(err))
 	}
 	return nil
 }
@@ -256,6 +267,8 @@ var (
 type errorResponse struct {
 	Error string `json:"error"`
 	Code  string `json:"code,omitempty"` // Kafka's name of the error, if a broker returned it, or NO_SCHEMA_REGISTRY
+	// Needs names the permission that the user lacks, such as "ALTER on the cluster", if that is known.
+	Needs string `json:"needs,omitempty"`
 }
 
 // writeError sends err as an errorResponse. An error with neither a status nor a Kafka error code is a failure to reach
@@ -265,6 +278,9 @@ func writeError(w http.ResponseWriter, err error) {
 	response := errorResponse{Error: client.ErrorText(err)}
 	if len(response.Error) > maxErrorBytes {
 		response.Error = response.Error[:maxErrorBytes] + "..."
+	}
+	if denial, ok := errors.AsType[*permissionError](err); ok {
+		response.Needs = denial.needs
 	}
 	if own, ok := errors.AsType[*statusError](err); ok {
 		status = own.status

@@ -13,7 +13,6 @@ import (
 	"embed"
 	"io/fs"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/hostcheck"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -50,12 +50,17 @@ type Options struct {
 	ClientMechanism string
 	// Mechanisms, if not empty, requires users to log in with one of these SASL mechanisms.
 	Mechanisms []string
+	// Token, if not empty, is a secret that every API call must have. It is for a console without Mechanisms, whose users act
+	// with the credentials of Client.
+	Token string
 	// WatchUser, if not nil, is called before a password is verified. Its result reports whether the user's credentials
 	// for the mechanism have been changed or deleted since. That is called for each request, and must not block.
 	WatchUser func(mechanism, user string) (isRevoked func() bool)
 	// Provider, if not nil, offers single sign-on. Mechanisms must include OAUTHBEARER.
 	Provider *Provider
 	ReadOnly bool // reject every request that changes the cluster
+	// ReadUncommitted includes the records of open and aborted transactions, unless a request selects an isolation level.
+	ReadUncommitted bool
 	// Hosts are the names that the Host header may have, besides localhost and IP addresses. "*" allows any.
 	Hosts []string
 	// HostsSetting names the config or flag that sets Hosts, for error messages.
@@ -83,6 +88,8 @@ type Console struct {
 	sizes    sizes
 	decoder  *schemaregistry.Decoder // of Options.Registry; without that, only for sessions to fork
 
+	changes *changeLog
+
 	classes      map[routeClass]*classLimits
 	limitsByPath map[string]*classLimits // of the routes, by URL path
 	requests     *pool                   // the requests in flight that have a session, except the waits of tails
@@ -105,6 +112,7 @@ func New(opt Options) *Console {
 		kgo.FetchMaxBytes(int32(c.sizes.kafkaResponse))) // unused, but kgo rejects a value above BrokerMaxReadBytes
 	c.sessions = newSessions(&c.opt)
 	c.decoder = schemaregistry.NewDecoder(opt.Registry)
+	c.changes = newChangeLog()
 	c.initLimits()
 	c.scanRate.Set(scanBytesPerSec)
 	assets, _ := fs.Sub(embedded, "assets") // the name is valid
@@ -129,7 +137,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-store")
-	if !c.allowsHost(r.Host) {
+	if !(hostcheck.Rule{Hosts: c.opt.Hosts}).Allows(r.Host) {
 		http.Error(w, "The console does not accept the host name "+hostName(r.Host)+". Add it to "+c.opt.HostsSetting+".",
 			http.StatusMisdirectedRequest)
 		return
@@ -157,23 +165,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mux.ServeHTTP(w, r)
 }
 
-// allowsHost reports whether a Host header is acceptable. The check prevents DNS rebinding, which needs a name that
-// the attacker controls.
-func (c *Console) allowsHost(header string) bool {
-	host := hostName(header)
-	_, err := netip.ParseAddr(host)
-	return err == nil || host == "localhost" || slices.ContainsFunc(c.opt.Hosts, func(allowed string) bool {
-		return allowed == "*" || hostName(allowed) == host
-	})
-}
-
 // hostName returns the host of host[:port] in lower case, without brackets or a trailing dot.
-func hostName(hostPort string) string {
-	if host, _, err := net.SplitHostPort(hostPort); err == nil {
-		hostPort = host
-	}
-	return strings.ToLower(strings.TrimSuffix(strings.Trim(hostPort, "[]"), "."))
-}
+func hostName(hostPort string) string { return hostcheck.Name(hostPort) }
 
 // isProxied reports whether a request has a forwarding header or, as by default from nginx, uses HTTP/1.0.
 func isProxied(r *http.Request) bool {

@@ -80,9 +80,9 @@ func usageByDisk(model *client.ClusterModel) [][]topicUsage {
 	return usage
 }
 
-// simulate forecasts retention under a scenario, and changes nothing. It omits the topics that would not grow.
+// simulate forecasts retention under a scenario, and changes nothing. It omits the topics that would neither grow nor lose records.
 func simulate(ctx context.Context, c *call, scenario explain.Scenario) (*explain.Simulation, error) {
-	model, err := client.Survey(ctx, c.adm)
+	model, err := scenario.Survey(ctx, c.adm)
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +90,6 @@ func simulate(ctx context.Context, c *call, scenario explain.Scenario) (*explain
 	if err != nil {
 		return nil, invalidf("%v", err)
 	}
-	result.Topics = slices.DeleteFunc(result.Topics, func(t explain.Comparison) bool { return !t.Then.IsGrowing() })
+	result.Topics = slices.DeleteFunc(result.Topics, func(t explain.Comparison) bool { return !t.IsNoteworthy() })
 	return result, nil
 }

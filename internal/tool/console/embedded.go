@@ -103,7 +103,7 @@ func usesTLS(cfg *config.Broker) bool {
 	return err != nil || slices.ContainsFunc(endpoints.Listen, func(e config.Endpoint) bool { return e.Protocol.UsesTLS() })
 }
 
-// loadClientConfig sets the console's TLS settings and schema registry.
+// loadClientConfig sets the console's TLS settings, isolation level and schema registry.
 func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err error) {
 	p := make(config.Map)
 	if path := config.ConsoleClientConfig.In(cfg); path != "" {
@@ -117,6 +117,11 @@ func (s *Embedded) loadClientConfig(cfg *config.Broker, o EmbeddedOptions) (err 
 	if s.tls, err = certs.NewClient(p, certs.LogTo(o.Log)); err != nil {
 		return err
 	}
+	committed, err := clientconfig.ReadsCommitted(p)
+	if err != nil {
+		return err
+	}
+	s.opt.ReadUncommitted = !committed
 	const registryURL = clientconfig.SchemaRegistryPrefix + "url"
 	p[registryURL] = cmp.Or(config.ConsoleSchemaRegistryURL.In(cfg), p[registryURL])
 	s.opt.Registry, err = o.NewRegistry(p, brokerTimeout, certs.LogTo(o.Log))

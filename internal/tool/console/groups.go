@@ -19,8 +19,9 @@ type groupView struct {
 	Topics  []string `json:"topics"`
 	Lag     *int64   `json:"lag"` // null if unknown
 	// LagSeconds is the age of the oldest unread record, or null if unknown.
-	LagSeconds *float64 `json:"lag_seconds"`
-	Error      string   `json:"error,omitempty"`
+	LagSeconds    *float64 `json:"lag_seconds"`
+	DeletedUnread int64    `json:"deleted_unread,omitempty"` // see client.GroupOffset
+	Error         string   `json:"error,omitempty"`
 	// Unavailable reports that Error is not due to an ACL, so a total of the lags would be too low.
 	Unavailable bool `json:"unavailable,omitempty"`
 }
@@ -115,6 +116,7 @@ func (v *groupView) addDetails(g client.Group, members []client.GroupMember, top
 	g.Partitions = slices.DeleteFunc(g.Partitions, func(p client.GroupOffset) bool { return isHidden(p.Topic) })
 	for _, lag := range client.LagsBy("group", []client.Group{g}) {
 		v.Lag = lag.Lag
+		v.DeletedUnread = lag.DeletedUnread
 		v.LagSeconds = lag.LagSeconds
 	}
 	topics := make(map[string]bool)
@@ -157,72 +159,6 @@ func describeGroup(ctx context.Context, c *call) (*client.Group, error) {
 	}
 	err = client.AddGroupOffsets(ctx, c.adm, found)
 	return &found[0], err
-}
-
-var resetTargets = map[string]client.ResetTarget{
-	"earliest": {Kind: client.ResetToEarliest}, "latest": {Kind: client.ResetToLatest},
-	"offset": {Kind: client.ResetToOffset}, "shift": {Kind: client.ResetShiftBy}, "time": {Kind: client.ResetToTime},
-}
-
-// resetQuery selects the offsets that a reset would commit.
-type resetQuery struct {
-	Group     string `json:"group"`
-	To        string `json:"to"`           // a key of resetTargets
-	Topic     string `json:"topic"`        // empty selects every partition with a committed offset
-	Partition *int32 `json:"partition"`    // of Topic; null selects all
-	Value     int64  `json:"value,string"` // an offset, a shift or Unix milliseconds
-}
-
-// planReset previews a reset.
-func planReset(ctx context.Context, c *call, in resetQuery) ([]client.OffsetReset, error) {
-	target, ok := resetTargets[in.To]
-	if !ok {
-		return nil, invalidf("unknown reset target %q", in.To)
-	}
-	if in.Partition != nil && in.Topic == "" {
-		return nil, invalidf("a partition needs a topic")
-	}
-	target.N = in.Value
-	r := client.Resetter{Adm: c.adm, Group: in.Group, Target: target}
-	if in.Topic != "" {
-		r.Scopes = []client.TopicScope{newScope(in.Topic, in.Partition)}
-	}
-	return runReset(ctx, &r, false)
-}
-
-// groupOffsets are the offsets that a reset commits.
-type groupOffsets struct {
-	Group   string            `json:"group"`
-	Offsets []partitionOffset `json:"offsets"`
-}
-
-type partitionOffset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset,string"`
-}
-
-// resetOffsets commits the offsets of a preview, so that the user gets what they confirmed.
-func resetOffsets(ctx context.Context, c *call, in groupOffsets) ([]client.OffsetReset, error) {
-	r := client.Resetter{
-		Adm: c.adm, Group: in.Group, Target: client.ResetTarget{Kind: client.ResetFromFile}, File: map[string]map[int32]int64{},
-	}
-	for _, o := range in.Offsets {
-		if r.File[o.Topic] == nil {
-			r.File[o.Topic] = map[int32]int64{}
-		}
-		r.File[o.Topic][o.Partition] = o.Offset
-	}
-	return runReset(ctx, &r, true)
-}
-
-// runReset returns the offsets that r selects, and commits them if execute is set.
-func runReset(ctx context.Context, r *client.Resetter, execute bool) ([]client.OffsetReset, error) {
-	found, err := lookupGroup(ctx, r.Adm, r.Group)
-	if err != nil {
-		return nil, err
-	}
-	return r.Run(ctx, &found[0], nil, execute)
 }
 
 type groupName struct {

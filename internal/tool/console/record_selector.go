@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
@@ -16,7 +17,7 @@ type recordSelection struct {
 	Partition *int32 `json:"partition"` // null selects all
 	Search    string `json:"search"`    // text that the key, the value or a header contains, in any case
 	Filter    string `json:"filter"`    // see records.ParseFilter
-	Committed bool   `json:"committed"`
+	Committed *bool  `json:"committed"` // null selects the console's isolation level
 	// KeyFormat and ValueFormat are names of a serde.Format. The default is auto.
 	KeyFormat   string `json:"key_format"`
 	ValueFormat string `json:"value_format"`
@@ -45,8 +46,9 @@ func (c *Console) newSelector(call *call, in recordSelection) (*selector, error)
 	if err != nil {
 		return nil, err
 	}
+	committed := cmp.Or(in.Committed, new(!c.opt.ReadUncommitted))
 	s := &selector{
-		Selection:    records.Selection{Topic: in.Topic, Committed: in.Committed, Interrupt: ctx},
+		Selection:    records.Selection{Topic: in.Topic, Committed: *committed, Interrupt: ctx},
 		deserializer: deserializer, search: bytes.ToLower([]byte(in.Search)), filter: filter,
 	}
 	if in.Partition != nil {
@@ -94,7 +96,7 @@ func (s *selector) containsSearch(stored, decoded *records.Record) bool {
 	if len(s.search) == 0 {
 		return true
 	}
-	contains := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), s.search) }
+	contains := func(data []byte) bool { return records.ContainsText(data, s.search) }
 	found := contains(stored.Key) || contains(stored.Value) ||
 		decoded.KeyDecoding.Format != "" && contains(decoded.Key) ||
 		decoded.ValueDecoding.Format != "" && contains(decoded.Value)

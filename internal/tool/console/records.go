@@ -29,9 +29,9 @@ const (
 // recordQuery is the body of the call that reads a page of records.
 type recordQuery struct {
 	recordSelection
-	From string `json:"from"`      // newest, oldest, offset or time
-	At   int64  `json:"at,string"` // the offset, or Unix milliseconds
-	Next string `json:"next"`      // recordPage.Next of the previous page
+	From string   `json:"from"` // newest, oldest, offset or time
+	At   position `json:"at"`   // the offset or the time
+	Next string   `json:"next"` // recordPage.Next of the previous page
 }
 
 // recordList is what a page and a step of a live tail have in common.
@@ -58,18 +58,30 @@ type recordPage struct {
 	LimitReached bool   `json:"limit_reached"` // the scan reached a limit
 }
 
+// parseStart returns where the first page starts. The error has status 400.
+func (in recordQuery) parseStart() (start records.Start, err error) {
+	switch in.From {
+	case "newest":
+		start.At = client.AtLatest
+	case "oldest":
+		start.At = client.AtEarliest
+	case "offset":
+		start.Absolute = true
+		start.At, err = in.At.offset()
+	case "time":
+		start.At, err = in.At.time()
+	default:
+		err = invalidf("unknown start position %q", in.From)
+	}
+	return start, err
+}
+
 // parseQuery validates and converts the body of a call.
 func (c *Console) parseQuery(call *call, in recordQuery) (*selector, records.PageQuery, error) {
 	var q records.PageQuery
-	start, ok := map[string]records.Start{
-		"newest": {At: client.AtLatest}, "oldest": {At: client.AtEarliest},
-		"offset": {At: in.At, Absolute: true}, "time": {At: in.At},
-	}[in.From]
-	switch {
-	case !ok:
-		return nil, q, invalidf("unknown start position %q", in.From)
-	case in.At < 0:
-		return nil, q, invalidf("the offset or time must not be negative")
+	start, err := in.parseStart()
+	if err != nil {
+		return nil, q, err
 	}
 	s, err := c.newSelector(call, in.recordSelection)
 	if err != nil {

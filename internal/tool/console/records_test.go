@@ -133,18 +133,19 @@ func TestTransactionsAreMarked(t *testing.T) {
 		f.produce(textRecord(0, "f"))
 
 		const want = "0 aborted a, 2 committed b, 4 open c, 5 aborted d, 7 committed e, 9 f"
-		newest := f.read("newest", recordSelection{}).Records
+		uncommitted := recordSelection{Topic: "t", Committed: new(false)}
+		newest := f.read("newest", uncommitted).Records
 		slices.Reverse(newest)
-		for _, got := range []string{summarize(f.read("oldest", recordSelection{}).Records), summarize(newest)} {
+		for _, got := range []string{summarize(f.read("oldest", uncommitted).Records), summarize(newest)} {
 			if got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		}
-		if got := summarize(f.read("oldest", recordSelection{Committed: true}).Records); got != "2 committed b" {
+		if got := summarize(f.read("oldest", recordSelection{Committed: new(true)}).Records); got != "2 committed b" {
 			t.Errorf("with read_committed: %s", got)
 		}
 		expect(t, send(f.console, "GET /api/records/describe?topic=t&partition=0&offset=5", ""), 200, `"transaction":"aborted"`)
-		file := f.post("records/export", recordQuery{recordSelection: recordSelection{Topic: "t"}, From: "oldest"})
+		file := f.post("records/export", recordQuery{recordSelection: uncommitted, From: "oldest"})
 		expect(t, file, 200, `"transaction":"aborted","key":null,"value":"d"`)
 
 		// A marker that is too far away is not searched for, and the record is not passed off as committed or open.
@@ -157,6 +158,28 @@ func TestTransactionsAreMarked(t *testing.T) {
 		endOpen(kgo.TryAbort)
 		expect(t, send(f.console, describeOpen, ""), 200, `"transaction":"aborted"`)
 	})
+}
+
+func TestDefaultIsolationLevel(t *testing.T) {
+	for _, opt := range []Options{{}, {ReadUncommitted: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startRecordsFixture(t, 1, opt)
+			f.beginTransaction("a", textRecord(0, "x-aborted"))(kgo.TryAbort)
+			f.beginTransaction("a", textRecord(0, "x-valid"))(kgo.TryCommit)
+			f.beginTransaction("a", textRecord(0, "x-open"))
+			for committed, wantsAll := range map[string]bool{"": opt.ReadUncommitted, `,"committed":true`: false, `,"committed":false`: true} {
+				for _, call := range [][2]string{
+					{"read", `"from":"newest"`}, {"read", `"from":"oldest","search":"x-"`}, {"export", `"from":"oldest"`}, {"tail", `"cursor":""`},
+				} {
+					w := send(f.console, "POST /api/records/"+call[0], `{"topic":"t",`+call[1]+committed+`}`)
+					expect(t, w, 200, "x-valid")
+					if body := w.Body.String(); strings.Contains(body, "x-aborted") != wantsAll || strings.Contains(body, "x-open") != wantsAll {
+						t.Errorf("ReadUncommitted %t, %v%s: got %s", opt.ReadUncommitted, call, committed, body)
+					}
+				}
+			}
+		})
+	}
 }
 
 // Filters and downloads see what the page displays. Python's msgpack and cbor2 encoded the values.

@@ -37,6 +37,7 @@ func (c *Console) routes() []route {
 		getPartial("topics", listTopics),
 		post("topics/counts", adminRead, forRows(countRecords)),
 		post("topics/policies", adminRead, forRows(describeCleanupPolicies)),
+		post("topics/retention", adminRead, forRows(describeRetention)),
 		getPartial("topics/partitions", describePartitions),
 		get("topics/configs", adminRead, describeTopicConfigs),
 		getPartial("topics/sizes", describeTopicSizes),

@@ -290,6 +290,9 @@ func (in newSchema) parse() (d schemaregistry.Definition, err error) {
 	if in.Subject == "" {
 		return d, invalidf("the subject is missing")
 	}
+	if err := client.CheckNewName("subject", in.Subject); err != nil {
+		return d, invalidf("%v", err)
+	}
 	if d.Type, err = schemaregistry.ParseType(in.Type, ""); err != nil {
 		return d, invalidf("type: %v", err)
 	}

@@ -34,6 +34,9 @@ func setUser(ctx context.Context, c *call, in userChange) (*generatedPassword, e
 	if in.Password == "" && in.User == c.session.user && !in.Create {
 		return nil, invalidf("enter the new password; you will have to log in with it")
 	}
+	if err := client.CheckNewUserName(in.User); err != nil && in.Create {
+		return nil, invalidf("%v", err)
+	}
 	if err := client.CheckUser(ctx, c.adm, in.User, !in.Create); err != nil {
 		return nil, err
 	}

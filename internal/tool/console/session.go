@@ -238,9 +238,12 @@ func keyOf(r *http.Request) (key sessionKey) {
 	return key
 }
 
-// find returns the request's session, or nil if it must log in.
+// find returns the request's session, or nil if it must log in or lacks the token.
 func (all *sessions) find(r *http.Request) *session {
 	if all.shared != nil {
+		if !hasToken(r, all.shared.opt.Token) {
+			return nil
+		}
 		return all.shared
 	}
 	key := keyOf(r)
@@ -343,11 +346,13 @@ func (all *sessions) close() {
 
 // sessionState is what the application needs to know before it shows a page.
 type sessionState struct {
-	Mechanisms   []string `json:"mechanisms"` // empty if there is no login
-	SingleSignOn bool     `json:"single_sign_on"`
-	Active       bool     `json:"active"` // the API may be used
-	User         string   `json:"user"`
-	ReadOnly     bool     `json:"read_only"`
+	Mechanisms    []string `json:"mechanisms"` // empty if there is no login
+	SingleSignOn  bool     `json:"single_sign_on"`
+	NeedsToken    bool     `json:"needs_token"` // see Options.Token
+	Active        bool     `json:"active"`      // the API may be used
+	User          string   `json:"user"`
+	ReadOnly      bool     `json:"read_only"`
+	ReadCommitted bool     `json:"read_committed"` // the default isolation level
 	// The remaining fields are set only if Active is.
 	Bootstrap string `json:"bootstrap"`
 	TLS       bool   `json:"tls"`       // of the connections to the brokers
@@ -358,6 +363,8 @@ type sessionState struct {
 // describeSession needs no session, because the application calls it to find out whether to show the login form.
 func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
 	state := sessionState{Mechanisms: c.opt.Mechanisms, SingleSignOn: c.opt.Provider != nil, ReadOnly: c.opt.ReadOnly}
+	state.ReadCommitted = !c.opt.ReadUncommitted
+	state.NeedsToken = c.opt.Token != ""
 	if s := c.sessions.find(r); s != nil {
 		state.Active = true
 		state.User = s.user

@@ -158,8 +158,8 @@ func (f *follower) compareWithLedger(ledger []*kgo.Record, matches func(*kgo.Rec
 func TestTailReportsOutcomesOfTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startRecordsFixture(t, 1, Options{})
-		tail := f.follow(recordSelection{})
-		committed := f.follow(recordSelection{Committed: true})
+		tail := f.follow(recordSelection{Committed: new(false)})
+		committed := f.follow(recordSelection{})
 		endFirst := f.beginTransaction("first", textRecord(0, "a"))
 		endSecond := f.beginTransaction("second", textRecord(0, "b"))
 		tail.step()

@@ -3,10 +3,13 @@ package console
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -73,23 +76,66 @@ func countRecords(ctx context.Context, c *call, topics []string) (map[string]int
 	return counts, new(client.Incomplete).Absorb(err)
 }
 
-// describeCleanupPolicies omits the topics whose configs the user may not describe.
-func describeCleanupPolicies(ctx context.Context, c *call, topics []string) (map[string]string, error) {
+// readTopicConfigs returns some configs of each topic, by topic and key. It omits the topics whose configs the user may not describe.
+func readTopicConfigs(ctx context.Context, c *call, topics []string, keys ...string) (map[string]config.Map, error) {
 	var resources []client.ConfigResource
 	for _, topic := range topics {
 		resources = append(resources, client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: topic})
 	}
-	found, err := client.DescribeConfigs(ctx, c.adm, resources, []string{"cleanup.policy"}, false)
+	found, err := client.DescribeConfigs(ctx, c.adm, resources, keys, false)
 	if found == nil {
 		return nil, err
 	}
-	policies := make(map[string]string)
+	configs := make(map[string]config.Map)
 	for _, t := range found {
-		if len(t.Configs) > 0 && t.Configs[0].Value != nil {
-			policies[t.Name] = cmp.Or(*t.Configs[0].Value, "none")
+		values := make(config.Map)
+		for _, entry := range t.Configs {
+			if entry.Value != nil {
+				values[entry.Key] = *entry.Value
+			}
+		}
+		if len(values) > 0 {
+			configs[t.Name] = values
 		}
 	}
-	return policies, nil
+	return configs, nil
+}
+
+func describeCleanupPolicies(ctx context.Context, c *call, topics []string) (map[string]string, error) {
+	configs, err := readTopicConfigs(ctx, c, topics, config.CleanupPolicy.Name)
+	policies := make(map[string]string)
+	for topic, values := range configs {
+		policies[topic] = cmp.Or(values[config.CleanupPolicy.Name], "none")
+	}
+	return policies, err
+}
+
+// describeRetention returns the configured limits of each topic, such as "7 days or 1 GB per partition".
+func describeRetention(ctx context.Context, c *call, topics []string) (map[string]string, error) {
+	configs, err := readTopicConfigs(ctx, c, topics, client.RetentionConfigs...)
+	texts := make(map[string]string)
+	for topic, values := range configs {
+		texts[topic] = formatRetention(values)
+	}
+	return texts, err
+}
+
+func formatRetention(values config.Map) string {
+	var limits []string
+	for _, limit := range []struct{ key, scope string }{
+		{config.RetentionMs.Name, ""}, {config.RetentionBytes.Name, " per partition"}, {config.RetentionTopicBytes.Name, " in total"},
+	} {
+		if value := values[limit.key]; value != "" && !strings.HasPrefix(value, "-") {
+			limits = append(limits, cmp.Or(client.FormatConfigValue(limit.key, value), value)+limit.scope)
+		}
+	}
+	if percent := config.RetentionPercent.In(values); percent >= 0 {
+		limits = append(limits, fmt.Sprint(percent, "% of a broker's disks"))
+	}
+	if len(limits) == 0 || !slices.Contains(config.CleanupPolicy.In(values), "delete") {
+		return "no limit"
+	}
+	return strings.Join(limits, " or ")
 }
 
 func describePartitions(ctx context.Context, c *call) (*client.Topic, error) {
@@ -181,27 +227,6 @@ func createTopic(ctx context.Context, c *call, in topicChange) (*changeResult, e
 	}
 	created, err := c.adm.CreateTopic(ctx, cmp.Or(in.Partitions, -1), cmp.Or(in.Replicas, -1), configs, in.Topic)
 	return &changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
-}
-
-// alterTopic changes the configs and then adds partitions. The two requests are not atomic, so the one that cannot be
-// undone comes last.
-func alterTopic(ctx context.Context, c *call, in topicChange) (*changeResult, error) {
-	configs, err := parseTopicChange(in)
-	if err != nil {
-		return nil, err
-	}
-	if len(configs)+len(in.Unset) > 0 {
-		failed, err := client.AlterTopicConfigs(ctx, c.adm, []string{in.Topic}, configs, in.Unset, false)
-		if err = cmp.Or(err, failed[in.Topic]); err != nil {
-			return nil, err
-		}
-	}
-	if in.Partitions == 0 {
-		return &changeResult{}, nil
-	}
-	updated, err := c.adm.UpdatePartitions(ctx, int(in.Partitions), in.Topic)
-	r := updated[in.Topic]
-	return &changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
 }
 
 // deletionTimeout replaces brokerTimeout for a deletion.

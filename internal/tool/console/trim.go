@@ -9,27 +9,33 @@ import (
 
 // trimQuery selects the records that a trim would delete.
 type trimQuery struct {
-	Topic     string `json:"topic"`
-	Partition *int32 `json:"partition"`    // null selects all
-	Before    string `json:"before"`       // offset, time or latest
-	Value     int64  `json:"value,string"` // an offset or Unix milliseconds
+	Topic     string   `json:"topic"`
+	Partition *int32   `json:"partition"` // null selects all
+	Before    string   `json:"before"`    // offset, time or latest
+	Value     position `json:"value"`     // the offset or the time
+}
+
+// parsePoint returns the position before which to trim. The error has status 400.
+func (in trimQuery) parsePoint() (before client.TrimPoint, err error) {
+	switch in.Before {
+	case "offset":
+		before.Absolute = true
+		before.At, err = in.Value.offset()
+	case "time":
+		before.At, err = in.Value.time()
+	case "latest":
+		before.At = client.AtLatest
+	default:
+		err = invalidf("unknown trim point %q", in.Before)
+	}
+	return before, err
 }
 
 // planTrim previews a trim. A partition that would reject it has the reason in its row.
 func planTrim(ctx context.Context, c *call, in trimQuery) ([]client.Trim, error) {
-	if in.Value < 0 { // negative offsets and times have special meanings
-		return nil, invalidf("the offset or time must not be negative")
-	}
-	var before client.TrimPoint
-	switch in.Before {
-	case "offset":
-		before = client.TrimPoint{At: in.Value, Absolute: true}
-	case "time":
-		before = client.TrimPoint{At: in.Value}
-	case "latest":
-		before = client.TrimPoint{At: client.AtLatest}
-	default:
-		return nil, invalidf("unknown trim point %q", in.Before)
+	before, err := in.parsePoint()
+	if err != nil {
+		return nil, err
 	}
 	if err := checkNotInternal(in.Topic); err != nil {
 		return nil, err

@@ -9,12 +9,13 @@ import (
 	"os"
 
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
 func (a *API) apply(r *http.Request) (any, error) {
-	text, err := io.ReadAll(r.Body)
+	text, err := textfile.Decode(io.ReadAll(r.Body))
 	if err != nil {
 		return nil, err
 	}

@@ -30,11 +30,13 @@ import (
 
 // File is the format of the file.
 type File struct {
-	Topics  []Topic  `yaml:"topics,omitempty"`
-	Schemas []Schema `yaml:"schemas,omitempty"`
-	Users   []User   `yaml:"users,omitempty"`
-	ACLs    []ACL    `yaml:"acls,omitempty"`
-	Quotas  []Quota  `yaml:"quotas,omitempty"`
+	Topics []Topic `yaml:"topics,omitempty"`
+	// Compatibility is the schema registry's global level.
+	Compatibility string   `yaml:"schema_compatibility,omitempty"`
+	Schemas       []Schema `yaml:"schemas,omitempty"`
+	Users         []User   `yaml:"users,omitempty"`
+	ACLs          []ACL    `yaml:"acls,omitempty"`
+	Quotas        []Quota  `yaml:"quotas,omitempty"`
 }
 
 // Topic declares a topic. A nil count is the cluster's default for a new topic, and matches any existing one.
@@ -94,11 +96,12 @@ func (q *Quota) entityNames() map[string]*string {
 
 // Resources is a valid file, with its units converted and its passwords resolved.
 type Resources struct {
-	Topics  []Topic
-	Schemas []Schema
-	Users   []User
-	ACLs    []acl.ACL // without duplicates
-	Quotas  []kadm.AlterClientQuotaEntry
+	Topics        []Topic
+	Compatibility string // the registry's global level, or "" to leave it
+	Schemas       []Schema
+	Users         []User
+	ACLs          []acl.ACL // without duplicates
+	Quotas        []kadm.AlterClientQuotaEntry
 }
 
 // Parse reads a file. dir is the directory of the schema files that it names, and environ holds NAME=value for its passwords.
@@ -144,6 +147,7 @@ func parse(text []byte, dir string, resolvePassword func(string) (string, error)
 	r := new(Resources)
 	err := errors.Join(
 		addAll("topic", f.Topics, func(t Topic) string { return t.Name }, r.addTopic),
+		r.setGlobalLevel(f.Compatibility),
 		r.addSchemas(f.Schemas, dir),
 		addAll("user", f.Users, func(u User) string { return u.Name }, func(u User) error { return r.addUser(u, resolvePassword) }),
 		addAll("ACL", f.ACLs, nil, r.addACL),
@@ -188,7 +192,7 @@ var (
 	wrongType    = regexp.MustCompile(`cannot unmarshal .* into (\S+)`)
 
 	fieldsByType = map[string]string{
-		"File":  "topics, schemas, users, acls or quotas",
+		"File":  "topics, schema_compatibility, schemas, users, acls or quotas",
 		"Topic": "name, partitions, replicas or configs",
 		"User":  "name or password",
 		"ACL": "principal, permission, operations, topic, group, transactional_id, delegation_token, user_principal, " +
@@ -284,6 +288,9 @@ func joinSettings(values map[string]string) (settings []string) {
 func (r *Resources) addUser(u User, resolvePassword func(string) (string, error)) (err error) {
 	if strings.HasPrefix(u.Name, "User:") {
 		return errors.New("give the name without the principal type")
+	}
+	if err := client.CheckNewUserName(u.Name); err != nil && u.Password != "" { // without a password, the user exists already
+		return err
 	}
 	if u.Password != "" {
 		if u.Password, err = resolvePassword(u.Password); err != nil {

@@ -22,7 +22,7 @@ type Change struct {
 	Kind   string `json:"kind"` // topic, schema, user, acl or quota
 	Name   string `json:"name"`
 	Detail string `json:"detail,omitempty"` // the new values, each after the old one if there is one
-	// Warning says which records the change makes the brokers delete.
+	// Warning says which records the change makes the brokers delete, or strands in their old partitions.
 	Warning string `json:"warning,omitempty"`
 
 	fields []string // of the settings that it changes
@@ -53,8 +53,8 @@ type Plan struct {
 	Uncompared []string
 	// Notes describe what is skipped because of a mirror. That is neither a change nor a difference.
 	Notes []string
-	// Withheld describes the changes that a starting broker leaves to `jocko apply`, because they would shorten a retention
-	// that an operator has set by hand.
+	// Withheld describes the changes that a starting broker leaves to `jocko apply`, because they would delete a
+	// topic's records or move its keys, or shorten a retention that an operator has set by hand.
 	Withheld []string
 
 	adm     client.Client
@@ -62,7 +62,7 @@ type Plan struct {
 	only    settings // nil for all
 	batches []batch
 
-	lastApplied LastApplied // nil unless the plan is that of a starting broker
+	broker StartingBroker // nil unless the plan is that of a starting broker
 }
 
 // includes reports whether the plan may change a setting.
@@ -72,7 +72,7 @@ func (p *Plan) includes(s setting) bool {
 }
 
 // isForStartingBroker reports whether the plan is that of ApplySettings, whose warnings nobody reads before it is applied.
-func (p *Plan) isForStartingBroker() bool { return p.lastApplied != nil }
+func (p *Plan) isForStartingBroker() bool { return p.broker != nil }
 
 func (p *Plan) changes() (all []Change) {
 	for _, b := range p.batches {
@@ -126,7 +126,7 @@ func (p *Plan) add(ctx context.Context, registry *schemaregistry.Client, r *Reso
 	if err := p.addTopics(ctx, r.Topics); err != nil {
 		return fmt.Errorf("reading the topics: %w", err)
 	}
-	if err := p.addSchemas(ctx, registry, r.Schemas); err != nil {
+	if err := p.addRegistry(ctx, registry, r); err != nil {
 		return fmt.Errorf("reading the schemas: %w", err)
 	}
 	if err := p.addQuotas(ctx, r.Quotas); err != nil {

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -98,7 +98,7 @@ func (s *Schema) load(dir string) (err error) {
 	if !filepath.IsAbs(s.File) {
 		s.File = filepath.Join(dir, s.File)
 	}
-	text, err := os.ReadFile(s.File)
+	text, err := textfile.Read(s.File)
 	s.Text = string(text)
 	return err
 }
@@ -127,14 +127,9 @@ func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bo
 	return d, isResolved
 }
 
-// addSchemas plans the compatibility levels first, so that they apply to the new versions.
-func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema) error {
-	if len(entries) > 0 && registry.IsBuiltIn() && p.isCopy(registryTopic) {
-		if !p.skipRestoring(registryTopic) {
-			p.Notes = append(p.Notes, "skipped the schemas, because they are copied from the source of mirror "+p.copies.Mirrored[registryTopic])
-		}
-		return nil
-	}
+// addSchemas plans the compatibility levels first, so that they apply to the new versions. followsGlobalLevel says that
+// the plan has changed the global level before.
+func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema, followsGlobalLevel bool) error {
 	changesLevel, err := p.addLevels(ctx, registry, entries)
 	if err != nil {
 		return err
@@ -173,7 +168,7 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 		change := Change{Action: Create, Kind: "schema", Name: s.Subject, Detail: "new " + s.Type + " version", fields: []string{s.digest}}
 		p.addSchemaChange(change, func(ctx context.Context, validateOnly bool) error {
 			if validateOnly {
-				return s.validate(ctx, registry, changesLevel[s.Subject])
+				return s.validate(ctx, registry, changesLevel[s.Subject] || followsGlobalLevel)
 			}
 			return s.register(ctx, registry)
 		})
@@ -294,7 +289,7 @@ func (f *File) readSchemas(ctx context.Context, registry *schemaregistry.Client)
 		}
 	}
 	f.Schemas = e.entries
-	return nil
+	return f.readGlobalLevel(ctx, registry)
 }
 
 // schemaExport orders the versions of a registry.

@@ -80,6 +80,9 @@ func (r *Resources) settings() settings {
 	for _, t := range r.Topics {
 		maps.Copy(all, t.settings())
 	}
+	if r.Compatibility != "" {
+		all[globalLevelSetting] = r.Compatibility
+	}
 	for _, s := range r.Schemas {
 		all[s.setting(s.digest)] = ""
 		if s.Compatibility != "" {
@@ -103,7 +106,7 @@ func (r *Resources) settings() settings {
 // HasFile reports whether r has an entry that is not from AddTopicList.
 func (r *Resources) HasFile() bool {
 	hasTopic := slices.ContainsFunc(r.Topics, func(t Topic) bool { return !t.createOnly })
-	return hasTopic || len(r.Schemas)+len(r.Users)+len(r.ACLs)+len(r.Quotas) > 0
+	return hasTopic || r.UsesRegistry() || len(r.Users)+len(r.ACLs)+len(r.Quotas) > 0
 }
 
 // passwordIterations makes a guess against a digest cost as much as one against the user's SCRAM credential.
@@ -136,28 +139,35 @@ type Outcome struct {
 	Done map[string]bool
 }
 
-// LastApplied returns the digest of the value that a broker last applied for the setting with a key, or "" if none has.
-type LastApplied func(key string) (digest string)
+// StartingBroker knows what its client cannot find out, because that client reaches no other node.
+type StartingBroker interface {
+	// LastAppliedDigest returns the digest of the value that a broker last applied for the setting with a key, or "" if none has.
+	LastAppliedDigest(key string) string
+	// TopicsWithRecords returns those of the topics that are not known to be empty.
+	TopicsWithRecords(ctx context.Context, topics []string) map[string]bool
+}
 
 // ApplySettings gives the cluster the settings with the given keys, for a starting broker. It changes no other setting, except
-// that it creates a missing topic with all of its configs. It does not shorten a retention that was set by hand, which is one
-// that matches neither the file nor the digest from lastApplied. copies is as for NewPlan.
+// that it creates a missing topic with all of its configs. It leaves the changes that need a confirmation to `jocko apply`;
+// see Plan.Withheld. copies is as for NewPlan.
 //
 // The error joins the reasons for the keys that are not done.
-func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, lastApplied LastApplied,
+func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys map[string]bool, broker StartingBroker,
 	compare ComparePassword, copies Copies,
 ) (Outcome, error) {
 	out := Outcome{Done: make(map[string]bool)}
 	var errs []error
 	// Each kind has its own plan, because a failed request ends a plan. Access is first, because the broker may have to serve
 	// clients before it has created thousands of partitions. The registry may need brokers that have not started yet.
-	for _, part := range []Resources{{ACLs: r.ACLs}, {Quotas: r.Quotas}, {Users: r.Users}, {Topics: r.Topics}, {Schemas: r.Schemas}} {
+	for _, part := range []Resources{
+		{ACLs: r.ACLs}, {Quotas: r.Quotas}, {Users: r.Users}, {Topics: r.Topics}, {Compatibility: r.Compatibility, Schemas: r.Schemas},
+	} {
 		selected := part.settings()
 		maps.DeleteFunc(selected, func(s setting, _ string) bool { return !keys[s.key()] })
 		if len(selected) == 0 {
 			continue
 		}
-		p := &Plan{adm: adm, copies: copies, only: selected, lastApplied: lastApplied}
+		p := &Plan{adm: adm, copies: copies, only: selected, broker: broker}
 		if err := p.add(ctx, schemaregistry.ForCluster(adm), &part, compare); err != nil {
 			errs = append(errs, err)
 			continue
@@ -193,7 +203,11 @@ func (p *Plan) Differences() (texts []string) {
 			continue
 		}
 		text := fmt.Sprintf("%s %s differs in %s", c.Kind, c.Name, strings.Join(c.fields, ", "))
-		if c.Warning != "" {
+		switch {
+		case c.Warning == "":
+		case c.AddsPartitions():
+			text += " (`jocko apply` would move the keys of a compacted topic)"
+		default:
 			text += " (`jocko apply` would delete records)"
 		}
 		texts = append(texts, text)

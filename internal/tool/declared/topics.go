@@ -71,10 +71,7 @@ func (p *Plan) addTopics(ctx context.Context, topics []Topic) error {
 		}
 	}
 	addBatches(p, missing, topicBatchSize(missing), describeNewTopic, retryThrottled(p.createTopics))
-	addBatches(p, growing, topicBatchSize(growing), func(t Topic) Change {
-		detail := fmt.Sprintf("partitions=%d -> %d", existing[t.Name].Partitions, *t.Partitions)
-		return Change{Action: Alter, Kind: "topic", Name: t.Name, Detail: detail, fields: []string{partitionsField}}
-	}, retryThrottled(p.createPartitions))
+	p.addPartitions(ctx, growing, existing)
 	return p.addTopicConfigs(ctx, configured)
 }
 
@@ -208,11 +205,7 @@ func (p *Plan) addTopicConfigs(ctx context.Context, topics []Topic) error {
 			return err
 		}
 	}
-	changes := make(map[string][]client.ConfigChange)
-	for _, t := range changed {
-		changes[t.Name] = client.ConfigChanges(t.Configs, nil)
-	}
-	warnings := client.PredictDeletions(ctx, p.adm, changes)
+	warnings := p.predictDeletions(ctx, changed)
 	addBatches(p, changed, topicBatchSize(changed), func(t Topic) Change {
 		return Change{
 			Action: Alter, Kind: "topic", Name: t.Name, Detail: describeValues(overrides[t.Name], t.Configs),

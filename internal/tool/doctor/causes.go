@@ -66,6 +66,16 @@ var adviceByKind = map[health.Kind]advice{
 	health.ClientLimit:    {check: "brokers", fix: "Change the application or the broker config, as the evidence says."},
 	health.OAuthKeysStale: {check: "brokers", fix: "Check the identity provider, and the brokers' route to sasl.oauthbearer.jwks.endpoint.url."},
 	health.KeytabUnusable: {check: "brokers", fix: "Restore the keytab, and let the broker's user read it. The broker needs no restart."},
+	health.DeadLettersBlocked: {
+		check: "brokers",
+		fix: "Correct the queue as the evidence says, and the broker writes the dead letters. Until then, the group's delivery stops at its " +
+			"lock limit. To discard the dead letters instead, unset the group's errors.deadletterqueue.topic.name.",
+	},
+	health.RetentionHeld: {
+		check: "brokers", show: "jocko export",
+		fix: "Raise the retention of each topic whose old records you need, and repeat any recent change that is missing. " +
+			"Then end the wait as the evidence says, before the disks fill up.",
+	},
 	health.InternalTopicMissing: {
 		check: "partitions", fix: "Remove the cause that the evidence names. The topic is created when a client retries.",
 	},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // TestExplainRetentionLimit checks that each limit's explanation names the config and the broker involved.
@@ -142,5 +143,24 @@ The bucket grows without limit.`},
 		if got := topics[0].Describe() + disks[0].Describe(); !strings.Contains(got, test.want) {
 			t.Errorf("got  %s\nwant %s", got, test.want)
 		}
+	}
+}
+
+// TestRemovalKeepsReplicationFactor checks that a simulation rejects the removals that decommissioning rejects.
+func TestRemovalKeepsReplicationFactor(t *testing.T) {
+	disk := retention.Disk{Total: 100e9, Ceiling: 100}
+	model := &client.ClusterModel{Cluster: &forecast.Cluster{
+		Disks: []forecast.Disk{{Broker: 1, Disk: disk}, {Broker: 2, Disk: disk}, {Broker: 3, Disk: disk}},
+		Topics: []forecast.Topic{{
+			Name: "t", Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: time.Hour, Bytes: -1, Segment: 1e8,
+			Partitions: []forecast.Partition{{Rate: 1, Replicas: []forecast.Replica{{Disk: 0}, {Disk: 1}, {Disk: 2}}}},
+		}},
+	}}
+	const want = "topic t has 3 replicas, but only 2 brokers would remain"
+	if _, err := Simulate(model, &Scenario{RemoveBrokers: []int32{3}}); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	if _, err := Simulate(model, &Scenario{RemoveBrokers: []int32{3}, AddBrokers: 1}); err != nil {
+		t.Errorf("replacing a broker: %v", err)
 	}
 }

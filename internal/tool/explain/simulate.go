@@ -1,9 +1,14 @@
 package explain
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -61,6 +66,8 @@ func (s *Scenario) isSet(flag string) bool {
 type Simulation struct {
 	Disks  []Disk       `json:"disks"`
 	Topics []Comparison `json:"topics"`
+	// Warning names a loss that the forecast cannot count.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Comparison is a topic's forecast before and after the change.
@@ -68,12 +75,28 @@ type Comparison struct {
 	Topic string `json:"topic"`
 	Now   *Topic `json:"now"` // null for a new topic
 	Then  *Topic `json:"then"`
-	Lost  int64  `json:"deleted_soon"` // bytes across all replicas, after retention.resize.grace.ms
+	// Lost is the bytes across all replicas that the change deletes: at the next retention check or, for a smaller share,
+	// after retention.resize.grace.ms.
+	Lost int64 `json:"deleted_soon"`
 }
 
-// Simulate forecasts the cluster after the scenario. It does not modify now. It returns a ScenarioError if s is invalid
-// or does not fit the cluster, such as by removing an unknown broker, and the error of config.CheckTopic for invalid
-// configs.
+// IsNoteworthy reports whether the topic would grow or lose records. Other topics have no forecast to show.
+func (c *Comparison) IsNoteworthy() bool { return c.Then.IsGrowing() || c.Lost > 0 }
+
+// Survey is client.Survey with the details that a simulation of s needs.
+func (s *Scenario) Survey(ctx context.Context, adm client.Client) (*client.ClusterModel, error) {
+	model, err := client.Survey(ctx, adm)
+	if model != nil && len(s.Configs) > 0 {
+		if topic := model.Find(s.Topic); topic >= 0 {
+			model.MeasureNewest(ctx, adm, topic)
+		}
+	}
+	return model, err
+}
+
+// Simulate forecasts the cluster after the scenario. now is a result of s.Survey, and is not modified.
+// It returns a ScenarioError if s is invalid or does not fit the cluster, such as by removing an unknown broker,
+// and the error of config.CheckTopic for invalid configs.
 func Simulate(now *client.ClusterModel, s *Scenario) (*Simulation, error) {
 	if err := s.Validate(s.isSet); err != nil {
 		return nil, err
@@ -95,11 +118,22 @@ func Simulate(now *client.ClusterModel, s *Scenario) (*Simulation, error) {
 		t := Comparison{Topic: after[i].Topic, Then: &after[i], Lost: lostAfter[i]}
 		if i < len(before) {
 			t.Now = &before[i]
-			t.Lost = max(lostAfter[i]-lostBefore[i], 0)
+			expired := then.Topics[i].ExpiredBytes() - now.Topics[i].ExpiredBytes()
+			t.Lost = max(lostAfter[i]-lostBefore[i], expired, 0)
+			if t.Topic == s.Topic && t.Now.Bytes > 0 && s.setsCompaction() {
+				result.Warning = fmt.Sprintf("With the policy compact, %s loses all but the latest record of each key. "+
+					"The forecast cannot count those records.", t.Topic)
+			}
 		}
 		result.Topics = append(result.Topics, t)
 	}
 	return result, nil
+}
+
+// setsCompaction reports whether a validated scenario sets a cleanup policy that includes compact.
+func (s *Scenario) setsCompaction() bool {
+	set, _ := client.ParseSettings(s.Configs)
+	return strings.Contains(set[config.CleanupPolicy.Name], "compact")
 }
 
 // changeTopic applies the topic's part of a validated scenario.
@@ -127,18 +161,47 @@ func (s *Scenario) changeTopic(then *client.ClusterModel) error {
 	return then.Configure(at, set)
 }
 
+// changeBrokers adds brokers before it removes any, as an operator who replaces a broker does.
 func (s *Scenario) changeBrokers(then *client.ClusterModel) error {
 	for _, id := range s.RemoveBrokers {
 		if len(then.ForBroker(id).Disks) == 0 {
 			return invalidf("--remove-brokers: broker %d does not exist", id)
 		}
-		then.RemoveBroker(id)
-		if len(then.Disks) == 0 {
-			return invalidf("--remove-brokers: at least one broker must remain")
-		}
 	}
 	for range s.AddBrokers {
 		then.AddBroker()
+	}
+	if len(s.RemoveBrokers) == 0 {
+		return nil
+	}
+	if err := checkRemoval(then.Cluster, s.RemoveBrokers); err != nil {
+		return err
+	}
+	for _, id := range s.RemoveBrokers {
+		then.RemoveBroker(id)
+	}
+	return nil
+}
+
+// checkRemoval fails if too few brokers would remain for a partition's replicas, because decommissioning then fails.
+func checkRemoval(c *forecast.Cluster, removed []int32) error {
+	remaining := map[int32]bool{}
+	for i := range c.Disks {
+		if id := c.Disks[i].Broker; !slices.Contains(removed, id) {
+			remaining[id] = true
+		}
+	}
+	if len(remaining) == 0 {
+		return invalidf("--remove-brokers: at least one broker must remain")
+	}
+	for i := range c.Topics {
+		for _, p := range c.Topics[i].Partitions {
+			if len(p.Replicas) > len(remaining) {
+				return invalidf("--remove-brokers: topic %s has %d replicas, but only %s would remain: "+
+					"add a broker, or lower the topic's replication factor first",
+					c.Topics[i].Name, len(p.Replicas), client.Plural(int64(len(remaining)), "broker"))
+			}
+		}
 	}
 	return nil
 }

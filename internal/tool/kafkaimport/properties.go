@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -100,7 +101,7 @@ func findKafkaConfig(logDir string, node int32) string {
 }
 
 func readProperties(name string) (config.Map, error) {
-	b, err := os.ReadFile(name)
+	b, err := textfile.Read(name)
 	if err != nil {
 		return nil, err
 	}

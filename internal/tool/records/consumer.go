@@ -80,6 +80,10 @@ type Consumer struct {
 	faults    faultFlag
 	transfers transferMonitor
 
+	// These fields change only in OpenConsumer.
+	settleBy         time.Time // when the wait for open transactions ends; zero before it begins
+	openTransactions []OpenTransaction
+
 	// mu guards the following fields against the group's callbacks. Run releases it only to poll.
 	mu         sync.Mutex
 	positions  map[protocol.TopicPartition]*position // of the assigned partitions
@@ -134,7 +138,7 @@ func (c *Consumer) resolve(parent context.Context) ([]kgo.Opt, error) {
 	}
 	offsets := map[string]map[int32]kgo.Offset{}
 	for _, t := range topics {
-		positions, err := startPositions(ctx, &t.topicRef, c.newLister(t.name, t.partitions), c.opt.Start, c.opt.End)
+		positions, err := c.startPositions(ctx, &t.topicRef, c.newLister(t.name, t.partitions))
 		if err != nil {
 			return nil, err
 		}

@@ -36,7 +36,8 @@ type Decoding struct {
 	Format    string // if not empty, the data was replaced with one compact JSON value
 	HasSchema bool   // the schema came from a registry
 	SchemaID  int
-	Err       error // why the data was not replaced
+	Err       error     // why the data was not replaced
+	Original  *Original // of data that was replaced; nil unless it was requested
 }
 
 // Position returns the record's topic, partition and offset, for messages.

@@ -121,6 +121,12 @@ func parseInputs(ctx context.Context, plan *Plan, maxBytes int, inputs []io.Read
 			}
 			err := reader.split(c, func(text []byte) error {
 				at.next(c.input)
+				if plan.Parser.JSON {
+					var isRecord bool
+					if text, isRecord = trimJSONLine(text); !isRecord {
+						return nil
+					}
+				}
 				if err := plan.Parser.parse(text, &r); err != nil {
 					return fmt.Errorf("%s: %w", at, err)
 				}

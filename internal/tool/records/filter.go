@@ -167,7 +167,7 @@ func (c *condition) compare(field []byte) bool {
 	case c.operator == "":
 		return true
 	case c.operator == "~":
-		return field != nil && bytes.Contains(bytes.ToLower(field), c.literal.text)
+		return field != nil && ContainsText(field, c.literal.text)
 	case field == nil || c.literal.isNull:
 		return c.operator == "=" && field == nil && c.literal.isNull
 	}

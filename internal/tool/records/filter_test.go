@@ -24,7 +24,7 @@ func TestFilter(t *testing.T) {
 		kgo.RecordHeader{Key: "null"}, kgo.RecordHeader{Key: "x.y", Value: []byte(`{"n":3}`)})
 	for want, filters := range map[bool][]string{
 		true: {
-			"", "key", "key=customer-7", `KEY == "customer-7"`, "key ~ TOMER", "key != null", "key.x != 1", "key > customer-10",
+			`value ~ "é"`, "", "key", "key=customer-7", `KEY == "customer-7"`, "key ~ TOMER", "key != null", "key.x != 1", "key > customer-10",
 			"value.id = 9007199254740993", "value.id > 9007199254740992", "value.total = 9.5", "value.total <= 95e-1",
 			"value.big > 5", `value.big < "5"`, "value.paid = true", "value.coupon", "value.coupon = null", `value.word = "null"`,
 			`value."a.b".é ~ "ünï C"`, `value.empty = ""`, "value.at >= 2024-05", "value.missing != 1", "value.items ~ b-2",

@@ -186,12 +186,16 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	return append(dst, "]}\n"...), err
 }
 
-// appendJSONData appends a key or value. Decoded data is embedded as JSON and followed by its format and any schema ID.
+// appendJSONData appends a key or value. Decoded data is embedded as JSON and followed by its format, any schema ID
+// and any Original.
 func appendJSONData(dst []byte, name string, b []byte, decoding *Decoding) []byte {
 	if decoding.Format != "" {
 		dst = fmt.Appendf(dst, `"%[1]s":%[2]s,"%[1]s_format":%[3]q`, name, b, decoding.Format)
 		if decoding.HasSchema {
 			dst = fmt.Appendf(dst, `,"%s_schema_id":%d`, name, decoding.SchemaID)
+		}
+		if decoding.Original != nil {
+			dst = appendOriginal(dst, name, decoding.Original, b)
 		}
 		return dst
 	}

@@ -98,17 +98,12 @@ func (c *Consumer) retryLookup(ctx context.Context, lookup func(context.Context)
 func (c *Consumer) resolveRanges(ctx context.Context, topics []readTopic) error {
 	c.member.ranges = map[protocol.TopicPartition]OffsetRange{}
 	for _, t := range topics {
-		l := c.newLister(t.name, t.partitions)
-		starts, ends, err := l.bounds(ctx)
-		if err != nil {
-			return err
-		}
-		stops, err := l.resolveEnd(ctx, c.opt.End, starts, ends)
+		b, stops, err := c.resolveStops(ctx, c.newLister(t.name, t.partitions))
 		if err != nil {
 			return err
 		}
 		for _, id := range t.partitions {
-			c.member.ranges[protocol.TopicPartition{Topic: t.name, Partition: id}] = OffsetRange{starts[id], stops[id]}
+			c.member.ranges[protocol.TopicPartition{Topic: t.name, Partition: id}] = OffsetRange{b.starts[id], stops[id]}
 		}
 	}
 	return nil
@@ -229,7 +224,7 @@ func (c *Consumer) resolveStarts(ctx context.Context, topic string, positions []
 		partitions = append(partitions, p.partition)
 	}
 	l := c.newLister(topic, partitions)
-	starts, ends, err := l.bounds(ctx)
+	b, err := l.bounds(ctx)
 	if err != nil {
 		return err
 	}
@@ -238,7 +233,12 @@ func (c *Consumer) resolveStarts(ctx context.Context, topic string, positions []
 		return err
 	}
 	for _, p := range positions {
-		p.offset = startOffset(p.committed, starts[p.partition], ends[p.partition], resets[p.partition])
+		end := b.ends[p.partition]
+		// A group that has read uncommitted records may be past the last stable offset, and must not be reset.
+		if p.committed <= b.lastValid(p.partition) {
+			end = max(end, p.committed)
+		}
+		p.offset = startOffset(p.committed, b.starts[p.partition], end, resets[p.partition])
 	}
 	return nil
 }

@@ -2,7 +2,7 @@ package records
 
 import (
 	"bytes"
-	"encoding/base64"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // `produce --format json` reads the format that `consume --format json` writes. Data that is not UTF-8 goes in the
@@ -23,12 +25,11 @@ var (
 	jsonRecordFields = []string{
 		"topic", "partition", "offset", "timestamp", "timestamp_type", "headers",
 		"key", "key_base64", "value", "value_base64",
+		// These describe how consume decoded the record.
+		"key_format", "key_schema_id", "key_original", "key_error",
+		"value_format", "value_schema_id", "value_original", "value_error",
 	}
-	jsonPairFields = jsonRecordFields[6:] // fields of a header
-
-	// The fields that describe how consume decoded a record are accepted for a part that is encoded again.
-	jsonKeyDecodingFields   = []string{"key_format", "key_schema_id"}
-	jsonValueDecodingFields = []string{"value_format", "value_schema_id"}
+	jsonPairFields = jsonRecordFields[6:10] // fields of a header
 )
 
 // ParseRecord parses one record in the JSON format of `produce`. Its timestamp defaults to the current time. It fails
@@ -42,31 +43,24 @@ func ParseRecord(text []byte) (*kgo.Record, error) {
 }
 
 // parseJSON reads the key, value, headers and timestamp, and the partition if UseJSONPartition is set. It validates but
-// ignores topic, offset and timestamp_type, which describe where the record was consumed.
+// does not send topic, offset and timestamp_type, which describe where the record was consumed.
 func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 	*r = kgo.Record{Partition: p.Partition, Headers: p.Headers, Timestamp: p.now}
 	c, err := newJSONCursor(record)
 	if err != nil {
 		return err
 	}
-	var pair jsonPair
-	fields := jsonRecordFields
-	if p.EncodeKey != nil {
-		pair.encodesKey = true
-		fields = slices.Concat(fields, jsonKeyDecodingFields)
-	}
-	if p.EncodeValue != nil {
-		pair.encodesValue = true
-		fields = slices.Concat(fields, jsonValueDecodingFields)
-	}
-	err = c.object(fields, func(name string) error {
+	pair := newJSONPair()
+	err = c.object(jsonRecordFields, func(name string) error {
 		switch name {
-		case "topic", "timestamp_type", "key_format", "value_format":
-			return c.skipText()
+		case "topic", "timestamp_type":
+			_, err := c.optionalText()
+			return err
 		case "partition":
 			return p.readPartition(c, r)
-		case "offset", "key_schema_id", "value_schema_id":
-			_, _, err := c.integer()
+		case "offset":
+			_, isPresent, err := c.integer()
+			pair.key.IsConsumed, pair.value.IsConsumed = isPresent, isPresent
 			return err
 		case "timestamp":
 			at, present, err := c.integer()
@@ -81,32 +75,22 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 	})
 	switch {
 	case err != nil:
-		return p.explainDecoded(record, err)
-	case !pair.hasKey && !pair.hasValue:
+		return err
+	case !pair.key.isPresent && !pair.value.isPresent:
 		return errors.New("the record has neither key nor value")
+	case !pair.value.IsConsumed && client.IsUnixSeconds(r.Timestamp.UnixMilli()):
+		return fmt.Errorf("timestamp %d is in 1970, so retention would delete the record: want milliseconds, as in %[1]d000", r.Timestamp.UnixMilli())
 	}
-	r.Key, r.Value = pair.key, pair.value
-	if r.Key == nil {
-		r.Key = p.Key
-	}
-	return nil
-}
-
-// explainDecoded returns err, unless its likely cause is that consume has decoded a part which is not encoded again.
-func (p *LineParser) explainDecoded(record []byte, err error) error {
-	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(record, &fields) // it is a valid object
-	part := ""
-	if p.EncodeKey == nil && fields["key_schema_id"] != nil {
-		part = "key"
-	} else if p.EncodeValue == nil && fields["value_schema_id"] != nil {
-		part = "value"
-	}
-	if part == "" {
+	if r.Key, err = pair.key.resolve(p.EncodeKey); err != nil {
 		return err
 	}
-	return fmt.Errorf("the %s was decoded with a schema: produce it with --%[1]s-format schema or, to copy its bytes, "+
-		"consume it with --%[1]s-format none", part)
+	if r.Key == nil {
+		if r.Key, err = encodeText(p.EncodeKey, "key", p.Key); err != nil {
+			return err
+		}
+	}
+	r.Value, err = pair.value.resolve(p.EncodeValue)
+	return err
 }
 
 // readPartition reads the partition field. Null and -1 leave the choice to the producer.
@@ -129,55 +113,26 @@ func (c *jsonCursor) headers(r *kgo.Record) error {
 	}
 	r.Headers = r.Headers[:len(r.Headers):len(r.Headers)]
 	return c.list(func() error {
-		var pair jsonPair
-		err := c.object(jsonPairFields, func(name string) error { return pair.readField(c, name) })
+		header, err := c.header()
 		if err != nil {
 			return fmt.Errorf("header %d: %w", len(r.Headers)+1, err)
 		}
-		if !pair.hasKey {
-			return fmt.Errorf("header %d: missing key", len(r.Headers)+1)
-		}
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(pair.key), Value: pair.value})
+		r.Headers = append(r.Headers, header)
 		return nil
 	})
 }
 
-// jsonPair is the key and the value of a record or of a header.
-type jsonPair struct {
-	key, value       []byte // nil: null
-	hasKey, hasValue bool
-	// If a part is encoded, it is the text of any JSON value instead of the contents of a string.
-	encodesKey, encodesValue bool
-}
-
-// readField reads key, key_base64, value or value_base64.
-func (p *jsonPair) readField(c *jsonCursor, name string) error {
-	plain, to, has, encodes := "key", &p.key, &p.hasKey, p.encodesKey
-	if strings.HasPrefix(name, "value") {
-		plain, to, has, encodes = "value", &p.value, &p.hasValue, p.encodesValue
+func (c *jsonCursor) header() (kgo.RecordHeader, error) {
+	pair := newJSONPair()
+	if err := c.object(jsonPairFields, func(name string) error { return pair.readField(c, name) }); err != nil {
+		return kgo.RecordHeader{}, err
 	}
-	if *has {
-		return fmt.Errorf("%s and %s_base64 are mutually exclusive", plain, plain)
+	if !pair.key.isPresent {
+		return kgo.RecordHeader{}, errors.New("missing key")
 	}
-	*has = true
-	if c.null() {
-		return nil
-	}
-	if encodes {
-		if name != plain {
-			return fmt.Errorf("a schema encodes only JSON, in the field %s", plain)
-		}
-		*to = c.verbatim()
-		return nil
-	}
-	text, err := c.text()
-	if err == nil && strings.HasSuffix(name, "_base64") {
-		if text, err = base64.StdEncoding.AppendDecode([]byte{}, text); err != nil {
-			return errors.New("invalid base64")
-		}
-	}
-	*to = text
-	return err
+	key, keyErr := pair.key.resolve(nil)
+	value, valueErr := pair.value.resolve(nil)
+	return kgo.RecordHeader{Key: string(key), Value: value}, cmp.Or(keyErr, valueErr)
 }
 
 // jsonCursor reads a JSON text that is known to be valid, avoiding copies where possible.
@@ -202,6 +157,9 @@ func newJSONCursor(b []byte) (*jsonCursor, error) {
 func invalidJSON(b []byte) error {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return errors.New("empty line, want a JSON object")
+	}
+	if line := string(bytes.TrimSpace(b)); line == "{" || line == "[" {
+		return errors.New("the JSON spans several lines: want one object on each line, as jq -c prints it")
 	}
 	var syntax *json.SyntaxError
 	var v any
@@ -291,7 +249,11 @@ func (c *jsonCursor) text() ([]byte, error) {
 	if c.kind() != '"' {
 		return nil, fmt.Errorf("want a string or null, not %s", c.kindName())
 	}
-	quoted := c.token()
+	return unquote(c.token())
+}
+
+// unquote returns the contents of a JSON string, which alias it unless it contains escapes.
+func unquote(quoted []byte) ([]byte, error) {
 	plain := quoted[1 : len(quoted)-1]
 	switch {
 	case !utf8.Valid(plain):
@@ -319,13 +281,12 @@ func (c *jsonCursor) integer() (n int64, present bool, err error) {
 	return n, true, nil
 }
 
-// skipText reads a string or null and drops it.
-func (c *jsonCursor) skipText() error {
+// optionalText reads a string, or null as nil.
+func (c *jsonCursor) optionalText() ([]byte, error) {
 	if c.null() {
-		return nil
+		return nil, nil
 	}
-	_, err := c.text()
-	return err
+	return c.text()
 }
 
 // object calls f with the name of each field, and f must read its value. Unknown and duplicate fields are errors.

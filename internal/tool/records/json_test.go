@@ -56,32 +56,34 @@ func TestJSONInput(t *testing.T) {
 // TestJSONInputErrors checks the error for each kind of invalid input.
 func TestJSONInputErrors(t *testing.T) {
 	for line, want := range map[string]string{
-		``:                                "empty line, want a JSON object",
-		` `:                               "empty line, want a JSON object",
-		`x`:                               "invalid JSON at character 1",
-		`{"value":"a"} {}`:                "invalid JSON at character 15",
-		`{"value"`:                        "input is truncated",
-		`[]`:                              "want an object, not an array",
-		`"x"`:                             "want an object, not a string",
-		`null`:                            "want an object, not null",
-		`{}`:                              "neither key nor value",
-		`{"headers":[]}`:                  "neither key nor value",
-		`{"Value":"a"}`:                   `unknown field "Value": want topic, `,
-		`{"value":"a","":1}`:              `unknown field "": want`,
-		`{"value":1}`:                     "value: want a string or null, not a number",
-		`{"value":{}}`:                    "value: want a string or null, not an object",
-		`{"key":true}`:                    "key: want a string or null, not true or false",
-		`{"key":"a","key":"b"}`:           "key: duplicate field",
-		`{"key":"a","key_base64":"Yg=="}`: "key and key_base64 are mutually exclusive",
-		`{"value_base64":"?"}`:            "value_base64: invalid base64",
-		"{\"value\":\"\xff\"}":            "value: invalid UTF-8",
-		`{"value":"a","timestamp":1.5}`:   "timestamp: 1.5 is not a 64-bit integer",
-		`{"value":"a","timestamp":1e30}`:  "timestamp: 1e30 is not a 64-bit integer",
-		`{"value":"a","timestamp":"now"}`: "timestamp: want an integer or null, not a string",
-		`{"value":"a","topic":1}`:         "topic: want a string or null, not a number",
-		`{"value":"a","headers":{}}`:      "headers: want an array, not an object",
-		`{"value":"a","headers":[1]}`:     "header 1: want an object, not a number",
-		`{"value":"a","headers":[{}]}`:    "header 1: missing key",
+		``:                                     "empty line, want a JSON object",
+		` `:                                    "empty line, want a JSON object",
+		`x`:                                    "invalid JSON at character 1",
+		`{"value":"a"} {}`:                     "invalid JSON at character 15",
+		`{"value"`:                             "input is truncated",
+		`{`:                                    "the JSON spans several lines",
+		`[]`:                                   "want an object, not an array",
+		`"x"`:                                  "want an object, not a string",
+		`null`:                                 "want an object, not null",
+		`{}`:                                   "neither key nor value",
+		`{"headers":[]}`:                       "neither key nor value",
+		`{"Value":"a"}`:                        `unknown field "Value": want topic, `,
+		`{"value":"a","":1}`:                   `unknown field "": want`,
+		`{"value":1}`:                          "value: want a string or null, not a number",
+		`{"value":{}}`:                         "value: want a string or null, not an object",
+		`{"key":true}`:                         "key: want a string or null, not true or false",
+		`{"key":"a","key":"b"}`:                "key: duplicate field",
+		`{"key":"a","key_base64":"Yg=="}`:      "key and key_base64 are mutually exclusive",
+		`{"value_base64":"?"}`:                 "value_base64: invalid base64",
+		"{\"value\":\"\xff\"}":                 "value: invalid UTF-8",
+		`{"value":"a","timestamp":1767366245}`: "timestamp 1767366245 is in 1970, so retention would delete the record: want milliseconds, as in 1767366245000",
+		`{"value":"a","timestamp":1.5}`:        "timestamp: 1.5 is not a 64-bit integer",
+		`{"value":"a","timestamp":1e30}`:       "timestamp: 1e30 is not a 64-bit integer",
+		`{"value":"a","timestamp":"now"}`:      "timestamp: want an integer or null, not a string",
+		`{"value":"a","topic":1}`:              "topic: want a string or null, not a number",
+		`{"value":"a","headers":{}}`:           "headers: want an array, not an object",
+		`{"value":"a","headers":[1]}`:          "header 1: want an object, not a number",
+		`{"value":"a","headers":[{}]}`:         "header 1: missing key",
 		`{"value":"a","headers":[{"key":"k","x":1}]}`: `header 1: unknown field "x"`,
 	} {
 		p := LineParser{JSON: true, Partition: -1}
@@ -104,6 +106,17 @@ func BenchmarkJSONInput(b *testing.B) {
 	for b.Loop() {
 		if err := p.parse(line, &m); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+func TestByteOrderMarkIsKeptOnlyInRawLines(t *testing.T) {
+	const line = "\ufeff{}"
+	unchanged := func(d Data) ([]byte, error) { return d.Text, nil }
+	for want, parser := range map[string]*LineParser{line: {}, "{}": {EncodeValue: unchanged}} {
+		var r kgo.Record
+		if err := parser.parse([]byte(line), &r); err != nil || string(r.Value) != want {
+			t.Errorf("got %q, %v; want %q", r.Value, err, want)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
 // LineParser parses pieces of input into records, which alias the input. A nil key or value is null.
@@ -25,26 +27,46 @@ type LineParser struct {
 	now time.Time // default timestamp
 }
 
-// An EncodeFunc converts a JSON text to the bytes to send, which must not alias it.
-type EncodeFunc func(text []byte) ([]byte, error)
+// An EncodeFunc converts a key or a value to the bytes to send, which may alias it.
+type EncodeFunc func(Data) ([]byte, error)
 
 func (p *LineParser) parse(text []byte, r *kgo.Record) (err error) {
-	if !p.JSON {
-		p.parseLine(text, r)
-	} else if err := p.parseJSON(text, r); err != nil {
+	if p.JSON {
+		return p.parseJSON(text, r)
+	}
+	if p.EncodeValue != nil { // The line is text, and not the record's own bytes.
+		text = bytes.TrimPrefix(text, byteOrderMark)
+	}
+	p.parseLine(text, r)
+	if p.EncodeKey == nil && p.EncodeValue == nil {
+		return nil
+	}
+	if r.Key, err = encodeText(p.EncodeKey, "key", r.Key); err != nil {
 		return err
 	}
-	if p.EncodeKey != nil && r.Key != nil {
-		if r.Key, err = p.EncodeKey(r.Key); err != nil {
-			return fmt.Errorf("key: %w", err)
-		}
+	r.Value, err = encodeText(p.EncodeValue, "value", r.Value)
+	return err
+}
+
+// encodeText applies encode, which may be nil, to a key or a value that is not from a JSON record. Null stays null.
+func encodeText(encode EncodeFunc, part string, text []byte) ([]byte, error) {
+	if encode == nil || text == nil {
+		return text, nil
 	}
-	if p.EncodeValue != nil && r.Value != nil {
-		if r.Value, err = p.EncodeValue(r.Value); err != nil {
-			return fmt.Errorf("value: %w", err)
-		}
+	data, err := encode(Data{Part: part, Form: FormLine, Text: text})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", part, err)
 	}
-	return nil
+	return data, nil
+}
+
+// byteOrderMark is what Windows tools put at the start of each file. It begins any line of an input that joins several files.
+var byteOrderMark = []byte("\ufeff")
+
+// trimJSONLine removes a byte order mark. It returns false for a blank line, which is no record in JSON Lines.
+func trimJSONLine(text []byte) (_ []byte, isRecord bool) {
+	text = bytes.TrimPrefix(text, byteOrderMark)
+	return text, len(bytes.TrimSpace(text)) > 0
 }
 
 func (p *LineParser) parseLine(text []byte, r *kgo.Record) {
@@ -74,6 +96,9 @@ func ParseHeaders(args []string) ([]kgo.RecordHeader, error) {
 		key, value, ok := strings.Cut(w, "=")
 		if !ok || key == "" {
 			return nil, fmt.Errorf("%q is not of the form key=value", w)
+		}
+		if err := client.CheckNewName("header", key); err != nil {
+			return nil, err
 		}
 		list = append(list, kgo.RecordHeader{Key: key, Value: []byte(value)})
 	}

@@ -137,6 +137,12 @@ func (p *Pipeline) addChunk(ctx context.Context, reader *chunkReader, c chunk, a
 	var r kgo.Record
 	return reader.split(c, func(text []byte) error {
 		at.next(c.input)
+		if p.Plan.Parser.JSON {
+			var isRecord bool
+			if text, isRecord = trimJSONLine(text); !isRecord {
+				return nil
+			}
+		}
 		if err := p.Plan.Parser.parse(p.producer.retain(text), &r); err != nil {
 			return fmt.Errorf("%s: %w", at, err)
 		}
@@ -166,7 +172,7 @@ func (p inputPosition) String() string {
 // newReader returns a reader that splits inputs for a topic whose batches have at most maxBytes.
 func (p *Plan) newReader(maxBytes int) *chunkReader {
 	if p.Parser.JSON || p.Parser.EncodeKey != nil || p.Parser.EncodeValue != nil {
-		maxBytes *= 4 // JSON can be longer than the data it encodes
+		maxBytes *= 8 // An escape takes up to six bytes, and a decoded record also has its original bytes in base64.
 	}
 	switch {
 	case p.Raw > 0:

@@ -69,14 +69,6 @@ func (l *offsetLister) at(ctx context.Context, at int64) (map[int32]int64, error
 	return client.OffsetsByPartition(offsets)
 }
 
-// bounds returns the partitions' start and end offsets.
-func (l *offsetLister) bounds(ctx context.Context) (starts, ends map[int32]int64, err error) {
-	if starts, err = l.at(ctx, client.AtEarliest); err == nil {
-		ends, err = l.at(ctx, client.AtLatest)
-	}
-	return starts, ends, err
-}
-
 // resolve converts p to an offset in each partition, given their start and end offsets. A time after the last record
 // resolves to the end offset.
 func (l *offsetLister) resolve(ctx context.Context, p Start,
@@ -124,32 +116,28 @@ func (l *offsetLister) resolveEnd(ctx context.Context, e End,
 	return stops, err
 }
 
-// startPositions resolves start and end to a position for each partition of a topic.
-func startPositions(ctx context.Context, topic *topicRef, l offsetLister, start Start,
-	end End,
-) ([]*position, error) {
+// startPositions resolves the consumer's start and end to a position for each partition of a topic.
+func (c *Consumer) startPositions(ctx context.Context, topic *topicRef, l offsetLister) ([]*position, error) {
+	start := c.opt.Start
 	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
-	var starts, ends map[int32]int64
-	if start != (Start{At: client.AtEarliest}) || end.isBounded() {
+	var b logBounds
+	var stops map[int32]int64
+	if start != (Start{At: client.AtEarliest}) || c.opt.End.isBounded() {
 		var err error
-		if starts, ends, err = l.bounds(ctx); err != nil {
+		if b, stops, err = c.resolveStops(ctx, l); err != nil {
 			return nil, err
 		}
 	}
-	from, err := l.resolve(ctx, start, starts, ends)
-	if err != nil {
-		return nil, err
-	}
-	stops, err := l.resolveEnd(ctx, end, starts, ends)
+	from, err := l.resolve(ctx, start, b.starts, b.ends)
 	if err != nil {
 		return nil, err
 	}
 	positions := make([]*position, len(l.partitions))
 	for i, id := range l.partitions {
 		p := &position{topic: topic, partition: id, offset: from[id], end: -1}
-		if start.Absolute && (start.At < starts[id] || start.At > ends[id]) {
+		if start.Absolute && (start.At < b.starts[id] || start.At > b.lastValid(id)) {
 			return nil, fmt.Errorf("%s holds offsets %d to %d, not %d: %w",
-				p, starts[id], ends[id], start.At, kerr.OffsetOutOfRange)
+				p, b.starts[id], b.lastValid(id), start.At, kerr.OffsetOutOfRange)
 		}
 		if stop, ok := stops[id]; ok {
 			p.end = stop

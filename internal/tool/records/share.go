@@ -29,6 +29,8 @@ type ShareOptions struct {
 	Timeout time.Duration // per request
 	// OnAckError is called when records that were written may be delivered again.
 	OnAckError func(error)
+	// OnTransaction, if not nil, is called before the first record that belongs to a transaction is written.
+	OnTransaction func()
 }
 
 // ConsumeShared joins a share group (KIP-932) and writes records to sink until it returns ErrStop or ctx is canceled.
@@ -58,7 +60,13 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 	}
 	defer wire.Close()
 	timestamps := newTimestampReader(wire, o.Timeout)
-	convert := func(from *kgo.Record, to *Record) error { return timestamps.convert(topics[from.Topic], from, to) }
+	convert := func(from *kgo.Record, to *Record) error {
+		if o.OnTransaction != nil && from.Attrs.IsTransactional() {
+			o.OnTransaction()
+			o.OnTransaction = nil
+		}
+		return timestamps.convert(topics[from.Topic], from, to)
+	}
 	for err == nil && ctx.Err() == nil {
 		err = deliverAcquired(wire.PollFetches(ctx), convert, sink)
 		wire.MarkAcks(kgo.AckRelease) // those that were not accepted

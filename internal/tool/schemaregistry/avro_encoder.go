@@ -37,6 +37,10 @@ type avroEncoder struct {
 	defaults map[*avro.SchemaField]*avro.SchemaField // from the fields of schema.Root to those that have defaults
 	encoded  map[*avro.SchemaField][]byte            // the defaults that have been used
 
+	// rejectsAmbiguity makes a value that fits several branches of a union an error, which ambiguity then holds.
+	rejectsAmbiguity bool
+	ambiguity        error
+
 	out             []byte
 	steps, maxBytes int // steps is the remaining number
 }
@@ -80,11 +84,12 @@ func (e *avroEncoder) appendPayload(dst, text []byte) ([]byte, error) {
 	e.out = dst
 	e.steps = baseSteps + stepsPerByte*len(text)
 	e.maxBytes = baseBytes + bytesPerByte*len(text)
+	e.ambiguity = nil
 	err := e.encode(e.schema.Root, v, 0)
 	if e.isExhausted() {
 		return nil, errTooComplex
 	}
-	return e.out, err
+	return e.out, cmp.Or(err, e.ambiguity)
 }
 
 func (e *avroEncoder) isExhausted() bool { return e.steps < 0 || len(e.out) > e.maxBytes }
@@ -220,10 +225,15 @@ func (e *avroEncoder) encodeUnion(n *avro.SchemaNode, v any, depth int) error {
 				continue
 			}
 			e.writeLong(int64(i))
+			earlierAmbiguity := e.ambiguity
 			failure := e.encode(branch, v, depth)
+			if failure == nil && e.rejectsAmbiguity {
+				e.detectAmbiguity(n, i, v, depth)
+			}
 			if failure == nil || e.isExhausted() {
 				return failure
 			}
+			e.ambiguity = earlierAmbiguity
 			e.out = e.out[:start]
 			if inner, ok := failure.(*fieldError); ok && (deepest == nil || len(inner.path) > len(deepest.path)) {
 				deepest = inner
@@ -248,6 +258,21 @@ func (e *avroEncoder) encodeUnion(n *avro.SchemaNode, v any, depth int) error {
 		return err
 	}
 	return mismatch{strings.Join(names, " or "), v}
+}
+
+// detectAmbiguity sets e.ambiguity if another branch than the chosen one could also have been decoded to v.
+func (e *avroEncoder) detectAmbiguity(union *avro.SchemaNode, chosen int, v any, depth int) {
+	end, found := len(e.out), e.ambiguity
+	for i := range union.Branches {
+		other := e.resolve(&union.Branches[i])
+		_, isNumber := v.(json.Number)
+		if found == nil && i != chosen && (!isNumber || holdsExactly(other, v)) && e.encode(other, v, depth) == nil {
+			found = fmt.Errorf(`a value fits both %s and %s in a union: name its branch, as in {%q: VALUE}`,
+				describeAvroType(e.resolve(&union.Branches[chosen])), describeAvroType(other), cmp.Or(other.Name, other.Type))
+		}
+		e.out = e.out[:end]
+	}
+	e.ambiguity = found
 }
 
 // findNamedBranch recognizes the union of Avro's own JSON encoding, {"TYPE": VALUE}, which Confluent's console producer takes.
@@ -279,12 +304,13 @@ func holdsExactly(n *avro.SchemaNode, v any) bool {
 			bits = 32
 		}
 		f, _ := parseFloat(v, bits)
-		return isNumber && significantDigits(strconv.FormatFloat(f, 'e', -1, bits)) == significantDigits(string(number))
+		return isNumber && SignificantDigits(strconv.FormatFloat(f, 'e', -1, bits)) == SignificantDigits(string(number))
 	}
 	return true
 }
 
-func significantDigits(number string) string {
+// SignificantDigits returns the digits of a JSON number without its sign, point, exponent and outer zeros.
+func SignificantDigits(number string) string {
 	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
 	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
 }

@@ -42,8 +42,10 @@ func newTooLargeError(maxBytes int) error {
 
 // Value is a decoded key or value.
 type Value struct {
-	Format   string // "avro", "protobuf" or "json"
-	SchemaID int
+	Format      string // "avro", "protobuf" or "json"
+	SchemaID    int
+	Fingerprint string // of the schema; see Client.Fingerprint
+	Message     string // the full name of a Protobuf message, or ""
 
 	// JSON is one compact JSON value in UTF-8, owned by the caller. It is exact, so it may hold numbers that a float64
 	// cannot represent.
@@ -59,9 +61,11 @@ type Decoder struct {
 
 // compiledSchema decodes the payloads of one schema ID.
 type compiledSchema struct {
-	format string
-	size   int // bytes of source text, including references
-	decode decodeFunc
+	format      string
+	size        int // bytes of source text, including references
+	decode      decodeFunc
+	fingerprint string
+	protobuf    *protobufSchema // nil for the other formats
 }
 
 // A decodeFunc converts a payload to JSON. It fails if that needs more than roughly maxBytes.
@@ -111,7 +115,12 @@ func (d *Decoder) DecodeWithin(ctx context.Context, data []byte, maxBytes int) (
 	if err != nil {
 		return Value{}, fmt.Errorf("schema %d: invalid %s payload: %w", id, s.format, err)
 	}
-	return Value{Format: s.format, SchemaID: id, JSON: text}, nil
+	value := Value{Format: s.format, SchemaID: id, Fingerprint: s.fingerprint, JSON: text}
+	if s.protobuf != nil {
+		descriptor, _, _ := s.protobuf.cutMessage(payload) // decode has checked it
+		value.Message = string(descriptor.FullName())
+	}
+	return value, nil
 }
 
 // findSchema returns a schema from the cache or the registry. Concurrent callers share one load, which continues if ctx
@@ -127,7 +136,7 @@ func (d *Decoder) findSchema(ctx context.Context, id int) (*compiledSchema, erro
 		if s, err := d.cache.get(id); s != nil || err != nil {
 			return s, err
 		}
-		s, err := d.loadSchema(context.WithoutCancel(ctx), id)
+		s, err := d.registry.loadSchema(context.WithoutCancel(ctx), id)
 		d.cache.put(id, s, err)
 		return s, err
 	})

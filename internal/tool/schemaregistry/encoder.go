@@ -16,6 +16,8 @@ type Selector struct {
 	ID      int    `json:"id"`      // if not 0, it replaces Subject and Version
 	// Message is the name of a Protobuf message, with or without its package. The default is the schema's first.
 	Message string `json:"message"`
+	// RejectsAmbiguity makes a value that fits several branches of an Avro union an error. Otherwise, the first branch applies.
+	RejectsAmbiguity bool `json:"-"`
 }
 
 func (s Selector) String() string {
@@ -27,6 +29,7 @@ func (s Selector) String() string {
 
 // Encoder converts JSON to the wire format of one schema. It is not safe for concurrent use.
 type Encoder struct {
+	ID int // of the schema
 	// Messages holds the names of a Protobuf schema's top-level messages, in the order of their definitions.
 	Messages []string
 
@@ -62,11 +65,13 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 	if s.Message != "" && parsed.Type() != schema.Protobuf {
 		return nil, fmt.Errorf("a message can be selected only in Protobuf, but the schema's type is %s", v.Type)
 	}
-	e := new(Encoder)
+	e := &Encoder{ID: v.ID}
 	var indexes []int
 	switch parsed.Type() {
 	case schema.Avro:
-		e.appendPayload = newAvroEncoder(parsed.Avro()).appendPayload
+		a := newAvroEncoder(parsed.Avro())
+		a.rejectsAmbiguity = s.RejectsAmbiguity
+		e.appendPayload = a.appendPayload
 		e.sample = func(s *sampler) string { return s.sampleAvro(parsed.Avro(), parsed.Avro().Root) }
 	case schema.Protobuf:
 		p := protobufEncoder{schema: parsed.Protobuf()}

@@ -23,6 +23,16 @@ const (
 // protobufSchema decodes Protobuf payloads.
 type protobufSchema struct{ *schema.ProtobufSchema }
 
+// cutMessage returns the message that a payload's indexes select, and the bytes after them.
+func (s protobufSchema) cutMessage(payload []byte) (protoreflect.MessageDescriptor, []byte, error) {
+	indexes, payload, err := new(sr.ConfluentHeader).DecodeIndex(payload, maxDepth)
+	if err != nil {
+		return nil, nil, errors.New("invalid message indexes")
+	}
+	descriptor, err := s.Message(indexes)
+	return descriptor, payload, err
+}
+
 func (s protobufSchema) decode(payload []byte, maxBytes int) (text []byte, err error) {
 	// The library panics on some descriptors that protoc would reject, such as a redefined well-known type.
 	defer func() {
@@ -30,11 +40,7 @@ func (s protobufSchema) decode(payload []byte, maxBytes int) (text []byte, err e
 			err = fmt.Errorf("unsupported schema: %v", r)
 		}
 	}()
-	indexes, payload, err := new(sr.ConfluentHeader).DecodeIndex(payload, maxDepth)
-	if err != nil {
-		return nil, errors.New("invalid message indexes")
-	}
-	descriptor, err := s.Message(indexes)
+	descriptor, payload, err := s.cutMessage(payload)
 	if err != nil {
 		return nil, err
 	}

@@ -2,9 +2,12 @@ package schemaregistry
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,10 +30,10 @@ var ErrUnavailable = errors.New("schema registry request failed")
 var errNoRegistry = fmt.Errorf("%w: %w", ErrUnavailable, ErrNotEncoded)
 
 // loadSchema requests a schema and its references, and compiles them.
-func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, error) {
+func (c *Client) loadSchema(ctx context.Context, id int) (*compiledSchema, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	root, err := d.registry.loader.SchemaByID(ctx, id)
+	root, err := c.loader.SchemaByID(ctx, id)
 	var response *sr.ResponseError
 	switch {
 	case errors.As(err, &response) && isNotFound(response):
@@ -41,9 +44,13 @@ func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, erro
 		return nil, describeRequestError(err)
 	case root.Type == sr.TypeJSON:
 		// JSON describes itself. It is not validated against the schema, so references are not needed.
-		return &compiledSchema{format: "json", decode: decodeJSON}, nil
+		text, err := compactJSON([]byte(root.Schema))
+		if err != nil {
+			text = []byte(root.Schema)
+		}
+		return &compiledSchema{format: "json", decode: decodeJSON, fingerprint: newFingerprint(string(text), nil)}, nil
 	}
-	sources, err := d.registry.loadReferences(ctx, root)
+	sources, err := c.loadReferences(ctx, root)
 	if err != nil {
 		return nil, err
 	}
@@ -55,12 +62,41 @@ func (d *Decoder) loadSchema(ctx context.Context, id int) (*compiledSchema, erro
 	if err != nil {
 		return nil, fmt.Errorf("invalid %s schema: %w", s.format, err)
 	}
+	s.fingerprint = newFingerprint(parsed.Text(), sources)
 	if root.Type == sr.TypeProtobuf {
-		s.decode = protobufSchema{parsed.Protobuf()}.decode
+		s.protobuf = &protobufSchema{parsed.Protobuf()}
+		s.decode = s.protobuf.decode
 	} else {
 		s.decode = avroSchema{parsed.Avro()}.decode
 	}
 	return s, nil
+}
+
+// Fingerprint returns a short text that identifies the schema with an ID, and is the same in each registry that has the
+// schema. It fails with ErrUnknownSchema for an unknown ID, and with another error that wraps ErrNotEncoded if the cluster
+// has no registry.
+func (c *Client) Fingerprint(ctx context.Context, id int) (string, error) {
+	s, err := c.loadSchema(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	return s.fingerprint, nil
+}
+
+func newFingerprint(text string, references []schema.Source) string {
+	texts := []string{text}
+	for _, source := range references {
+		texts = append(texts, source.Text)
+	}
+	slices.Sort(texts[1:])
+	sum := sha256.Sum256([]byte(strings.Join(texts, "\x00")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// IsForbidden reports whether err is a registry's response that denies access.
+func IsForbidden(err error) bool {
+	r, ok := errors.AsType[*sr.ResponseError](err)
+	return ok && r.StatusCode == http.StatusForbidden
 }
 
 // isNotFound distinguishes a missing schema, subject or version from the 404 for a wrong URL.

@@ -292,6 +292,9 @@ func (c *Client) Check(ctx context.Context, subject string, d Definition) (Verdi
 // Register adds a schema to a subject, and returns the version that has it. That is an existing one if the schema is not
 // new. It fails for an invalid or incompatible schema, which changes nothing.
 func (c *Client) Register(ctx context.Context, subject string, d Definition) (Version, error) {
+	if err := client.CheckNewName("subject", subject); err != nil {
+		return Version{}, err
+	}
 	s, err := c.convert(ctx, d)
 	if err != nil {
 		return Version{}, err
@@ -312,6 +315,9 @@ var ErrIncompatible = errors.New("the schema is not compatible")
 
 // CheckRegister is the dry run of Register for a new schema. It returns the error that it predicts.
 func (c *Client) CheckRegister(ctx context.Context, subject string, d Definition) error {
+	if err := client.CheckNewName("subject", subject); err != nil {
+		return err
+	}
 	if err := c.CheckWritable(ctx, subject); err != nil {
 		return err
 	}
@@ -319,7 +325,7 @@ func (c *Client) CheckRegister(ctx context.Context, subject string, d Definition
 	if err != nil || verdict.Compatible {
 		return err
 	}
-	return fmt.Errorf("%w:\n  %s", ErrIncompatible, strings.Join(verdict.Reasons, "\n  "))
+	return fmt.Errorf("%w%w", ErrIncompatible, client.ListError("", verdict.Reasons...))
 }
 
 // CheckWritable fails if the client's permissions or a subject's mode would reject any new schema.

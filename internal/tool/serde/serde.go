@@ -1,5 +1,6 @@
 // Package serde converts the keys and values of records to JSON: Kafka's integers, MessagePack, CBOR and, through
 // package schemaregistry, Confluent's wire format. Any producer chooses these bytes, so time and memory are bounded.
+// A Serializer converts a producer's input in the other direction.
 package serde
 
 import (
@@ -47,6 +48,8 @@ type Deserializer struct {
 	// MaxBytes, if not 0, lowers the limits on the size of a decoded key or value. They are 64 MiB with a schema, and
 	// 16 MiB without.
 	MaxBytes int
+	// KeepsOriginal sets the Original of each Decoding whose data was replaced.
+	KeepsOriginal bool
 }
 
 // capBytes returns the lesser of a format's own limit and MaxBytes.
@@ -114,7 +117,11 @@ func (d Deserializer) decodeWithSchema(ctx context.Context, data []byte) ([]byte
 	value, err := d.Registry.DecodeWithin(ctx, data, d.capBytes(schemaregistry.MaxDecodedBytes))
 	switch {
 	case err == nil:
-		return value.JSON, records.Decoding{Format: value.Format, HasSchema: true, SchemaID: value.SchemaID}
+		decoding := records.Decoding{Format: value.Format, HasSchema: true, SchemaID: value.SchemaID}
+		if d.KeepsOriginal {
+			decoding.Original = &records.Original{Bytes: data, Schema: value.Fingerprint, Message: value.Message}
+		}
+		return value.JSON, decoding
 	case errors.Is(err, schemaregistry.ErrNotEncoded) && !errors.Is(err, schemaregistry.ErrUnknownSchema):
 		return data, records.Decoding{}
 	}
@@ -141,7 +148,11 @@ func (d Deserializer) decodeWithoutSchema(ctx context.Context, format Format, da
 	if err != nil {
 		return data, records.Decoding{Err: err}
 	}
-	return text, records.Decoding{Format: name}
+	decoding := records.Decoding{Format: name}
+	if d.KeepsOriginal {
+		decoding.Original = &records.Original{Bytes: data}
+	}
+	return text, decoding
 }
 
 // guessFormat returns the format that non-empty data is likely to have, or None. Almost any short byte string is a valid

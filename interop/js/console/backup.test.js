@@ -39,7 +39,7 @@ test("a deleted topic comes back with its records", async (t) => {
   await tab.see("The restore is complete", "Retention is now unlimited", "retention.ms=604800000");
   await tab.seeRows("Restores", [0, 1, 2], [["orders", "restored", "2 of 2"]]);
   assert.deepEqual(await tab.check("backup-restored"), []);
-  await tab.runCommands();
+  await tab.runCommands({ confirm: true });
   await tab.click("orders");
   await tab.seeRows("Records", [4], [["second"], ["first"]]);
 
@@ -62,6 +62,7 @@ test("a producer has created the deleted topic again", async (t) => {
   await tab.go("backup?q=events");
   await tab.click("Restore events");
   await tab.see("The restore cannot begin", "Enter another name, or replace the existing topic");
+  assert.match(await tab.scope.getByRole("alert").textContent(), /^(?!.*--).*“Restore as”/); // a field instead of a flag
   assert.ok(await isDisabled(tab, "Restore"));
   assert.deepEqual(await tab.check("backup-name-taken"), []);
   await tab.fill({ "Restore as": "events-before" });
@@ -147,7 +148,7 @@ test("a restore that fails", async (t) => {
 });
 
 test("the bucket is unavailable", async (t) => {
-  await shell("jocko config set cluster backup.retention.ms=3600000");
+  await shell("jocko config set cluster backup.retention.ms=3600000 --yes");
   const tab = await Tab.open(t, url);
   await tab.go("backup");
   await tab.see("backup.retention.ms was lowered");

@@ -42,11 +42,12 @@ async function eventually(check) {
 
 /** A browser tab. When its test ends, it checks that no script failed, opened a dialog or contacted another host. */
 class Tab {
-  static async open(t, url, user, otherURLs = []) {
+  static async open(t, printedURL, user, otherURLs = []) {
+    const [url, token] = printedURL.split("#token=");
     const context = await browser.newContext({ viewport: laptop });
     context.setDefaultTimeout(timeout);
     await context.addInitScript(axe.source);
-    const tab = Object.assign(new Tab(), { url, page: await context.newPage(), faults: [] });
+    const tab = Object.assign(new Tab(), { url, token, page: await context.newPage(), faults: [] });
     const { page, faults } = tab;
     page.on("pageerror", (error) => faults.push(error.stack));
     page.on("dialog", (dialog) => faults.push("dialog: " + dialog.message()) && dialog.dismiss());
@@ -56,7 +57,8 @@ class Tab {
       await context.close();
       assert.deepEqual(faults, []);
     });
-    await page.goto(url);
+    await page.goto(printedURL);
+    if (token) await page.waitForURL(url + "#/");
     if (user) await tab.logIn(user, user + "-secret");
     return tab;
   }
@@ -65,6 +67,12 @@ class Tab {
     await this.fill({ User: user, Password: password });
     await this.click("Log in");
     await this.page.locator("nav, [role=alert]").first().waitFor();
+  }
+
+  /** Calls the API as a script would. */
+  post(route, data) {
+    const headers = this.token ? { Authorization: "Bearer " + this.token } : {};
+    return this.page.request.post(this.url + "api/" + route, { data, headers });
   }
 
   /** The open dialog, or else the page. */
@@ -114,14 +122,14 @@ class Tab {
     return require("node:fs/promises").readFile(await file.path());
   }
 
-  /** Runs the commands that are shown as equivalent, with the credentials that a user would add. */
-  async runCommands() {
+  /** Runs the commands that are shown as equivalent, with the credentials that a user would add. confirm accepts their prompts. */
+  async runCommands({ confirm = false } = {}) {
     const env = { JOCKO_COMMAND_CONFIG: process.env.CLIENT_CONFIG, JOCKO_SASL_PASSWORD: "admin-secret" };
     await this.scope.getByText("Checking for a schema").first().waitFor({ state: "detached" });
     const commands = await this.scope.locator(".command:not(details *) code").allTextContents();
     assert.notEqual(commands.length, 0);
     for (const command of commands) {
-      await shell(command, env).catch((error) => {
+      await shell(confirm ? command + " --yes" : command, env).catch((error) => {
         if (!error.stderr.includes("the cluster needs attention")) throw error; // doctor's exit code
       });
     }

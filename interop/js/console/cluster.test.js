@@ -203,7 +203,11 @@ for (const via of ["console", "command"]) {
     await tab.go("topics");
     await change("Create topic", "Create topic", { Name: name, Partitions: "2", Configs: "retention.ms=2h" });
     await tab.go(`topics/${name}/configs`);
-    await change("Edit cleanup.policy", "Save config", { "cleanup.policy": "compact,delete" });
+    await change("Edit cleanup.policy", "Save config", { "cleanup.policy": "compact,delete" }, async () => {
+      await tab.click("Save config");
+      await tab.see("this deletes all but the latest record of each key");
+      await tab.fill({ [`Type ${name} to confirm`]: name });
+    });
     await change("Add partitions", "Add partitions", { "New total": "3" });
     await expect("topic describe " + name, ([d]) => [d.partitions.length, d.configs], [3, { "cleanup.policy": "compact,delete", "retention.ms": "7200000" }]);
     await change("Produce", "Produce record", { Key: "it's", Value: '{"a":\n9007199254740993}', Partition: "1", Headers: "h=x=y\nnull" });
@@ -315,7 +319,7 @@ test("read-only console", async (t) => {
   await tab.go("topics/numbers");
   await tab.see("Read-only", "Page 1");
   assert.equal(await tab.page.getByRole("button", { name: /Produce|Delete/ }).count(), 0);
-  assert.equal((await tab.page.request.post(READ_ONLY_URL + "api/topics/delete", { data: { topic: "numbers" } })).status(), 403);
+  assert.equal((await tab.post("topics/delete", { topic: "numbers" })).status(), 403);
 });
 
 test("a broker dies during a live tail", async (t) => {

@@ -91,6 +91,10 @@ const states = {
       await tab.click(button);
       await eventually(async () => assert.equal(await victimState(), after));
       await tab.page.locator("dialog").waitFor({ state: "detached" });
+      await tab.go("");
+      const shownState = async () => (await tab.rows("Brokers")).find(([name]) => name === "Broker " + VICTIM_ID)?.[1];
+      await eventually(async () => assert.equal((await shownState())?.toLowerCase(), after));
+      await tab.go("brokers/" + VICTIM_ID);
     }
 
     await tab.go("topics/numbers/consumers");

@@ -12,7 +12,8 @@ test("formats, filters and downloads", async (t) => {
   await tab.go("topics/encoded/records?from=oldest");
   await tab.seeRows("Records", [3, 4], [["int6442", "msgpack" + tagged], ["ABCD", "cbor" + tagged], ["null", '{"id":8}']]);
   const consume = "jocko consume encoded --exit --json";
-  assert.equal(String(await tab.download("Download")), await shell(consume + " --key-format auto --value-format auto"));
+  const decoded = await shell(consume + " --key-format auto --value-format auto");
+  assert.equal(String(await tab.download("Download")), decoded.replace(/,"(key|value)_original":\{[^}]*\}/g, ""));
   assert.equal(String(await tab.download("Download original")), await shell(consume));
 
   await tab.fill({ Filter: "value.tags[*] = new and key != 42 or header.source ~ WEB" });
@@ -20,12 +21,13 @@ test("formats, filters and downloads", async (t) => {
   await tab.seeRows("Records", [1], [["1"], ["2"]]);
   await tab.fill({ "Key format": "Integer" });
   await tab.seeRows("Records", [3], [["int321094861636"], ["null"]]);
-  await tab.runCommands();
+  await tab.see("No command does the same");
   assert.deepEqual(parseLines(await tab.download("Download")).map((r) => [r.offset, r.key]), [[1, 1094861636], [2, null]]);
   await tab.scope.getByText("Filter syntax").click();
   await tab.check("records-filter");
   await tab.click("Open offset 1 of partition 0");
   await tab.see("1094861636", '"tags": [');
+  await tab.runCommands();
   await tab.check("record-cbor");
   await tab.click("Close");
 
@@ -40,6 +42,8 @@ test("formats, filters and downloads", async (t) => {
 test("aborted and open transactions", async (t) => {
   const tab = await Tab.open(t, url);
   await tab.go("topics/ledger/records?from=live");
+  await tab.seeRows("Records", [4], [["valid"]]); // read committed, up to the open transaction
+  await tab.fill({ "Read committed": false });
   const rows = (state) => [["valid"], ["abortedvoid"], [state + "pending"], ["valid"], ["abortedvoid"]];
   await tab.seeRows("Records", [4], rows("open txn"));
   await tab.check("records-transactions");

@@ -121,7 +121,7 @@ test("the produce form never falls back to text", async (t) => {
 
   await tab.click("Produce");
   await tab.fill({ Key: "2", "Value encoding": "Text" });
-  await tab.see("This topic has the schema users-value");
+  await tab.see("This topic has the schema users-value", "--value-format none");
   await tab.fill({ "Value encoding": "Null" });
   await submit();
 

@@ -1,5 +1,6 @@
 // Calls to the JSON API of package console. Paths are relative, so the console works behind a proxy's prefix.
 import { useEffect, useState } from "preact/hooks";
+import { tokenHeaders } from "./token";
 import type { ErrorResponse, GetRoutes, Incomplete, PartialResponse, PostRoutes, RowNames } from "./types";
 
 type Params = Record<string, string>;
@@ -14,8 +15,40 @@ export class ApiError extends Error {
     readonly status: number,
     /** Kafka's name of the error, if a broker returned it. */
     readonly code?: string,
+    /** The permission that the user lacks, if it is known. */
+    readonly needs?: string,
   ) {
     super(message);
+  }
+}
+
+/** The console's response did not arrive, so the console may or may not have executed the request. */
+export class LostResponse extends ApiError {}
+
+/** The statuses with which a proxy reports that it has no response from the console. */
+const gatewayStatuses = [502, 503, 504];
+
+let changeID: string | undefined;
+
+export function newChangeID(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
+}
+
+/** Runs change, and sends id with its requests. The server does not make the same change twice for one ID. */
+export async function withChangeID<T>(id: string, change: () => Promise<T>): Promise<T> {
+  changeID = id; // dialogs are modal, so only one change is in progress
+  try {
+    return await change();
+  } finally {
+    changeID = undefined;
+  }
+}
+
+async function readJSON<T>(response: Response): Promise<T> {
+  try {
+    return await response.json();
+  } catch {
+    throw new LostResponse("the response of the console's server was interrupted", 0);
   }
 }
 
@@ -26,22 +59,31 @@ export const sessionEvents = new EventTarget();
 async function request(path: string, body?: unknown, signal?: AbortSignal): Promise<Response> {
   const options: RequestInit =
     body === undefined
-      ? {}
-      : { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+      ? { headers: tokenHeaders() }
+      : {
+          method: "POST",
+          headers: {
+            ...tokenHeaders(),
+            ...(changeID && { "Idempotency-Key": changeID }),
+            "Content-Type": "application/json",
+          },
+          body: JSON.stringify(body),
+        };
   let response: Response;
   try {
     response = await fetch("api/" + path, { ...options, signal });
   } catch {
-    throw new ApiError("cannot reach the console's server", 0);
+    throw new LostResponse("cannot reach the console's server", 0);
   }
   if (response.ok) return response;
   const isJSON = response.headers.get("Content-Type") === "application/json";
   const failure: ErrorResponse = isJSON
-    ? await response.json()
+    ? await readJSON(response)
     : { error: (await response.text()).slice(0, 300) || response.statusText };
   if (response.status === 401 && isJSON && path !== "login" && path !== "sso-finish")
     sessionEvents.dispatchEvent(new Event("expired"));
-  throw new ApiError(failure.error, response.status, failure.code);
+  if (!isJSON && gatewayStatuses.includes(response.status)) throw new LostResponse(failure.error, response.status);
+  throw new ApiError(failure.error, response.status, failure.code, failure.needs);
 }
 
 function withParams(path: string, params?: Params): string {
@@ -54,7 +96,7 @@ export async function get<P extends keyof GetRoutes>(
   params?: Params,
   signal?: AbortSignal,
 ): Promise<GetRoutes[P]> {
-  return (await request(withParams(path, params), undefined, signal)).json();
+  return readJSON(await request(withParams(path, params), undefined, signal));
 }
 
 export async function post<P extends keyof PostRoutes>(
@@ -62,7 +104,7 @@ export async function post<P extends keyof PostRoutes>(
   body: Body<P>,
   signal?: AbortSignal,
 ): Promise<PostRoutes[P]["response"]> {
-  return (await request(path, body, signal)).json();
+  return readJSON(await request(path, body, signal));
 }
 
 export async function downloadRecord(params: Params): Promise<boolean> {

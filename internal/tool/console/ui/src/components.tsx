@@ -1,7 +1,7 @@
 // The building blocks of every page.
 import { createContext, type ComponentChildren } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
-import type { ApiError, Resource } from "./api";
+import { ApiError, type Resource } from "./api";
 import { escapeText, formatCount, shellQuote } from "./format";
 import { href, useParam } from "./route";
 import type { SessionState } from "./types";
@@ -10,14 +10,15 @@ export const SessionContext = createContext<SessionState>(null!);
 
 export type Children = { children?: ComponentChildren };
 
-/** Shows a name that a client chose. */
+/** Shows a name that a client chose. One that is empty, or has a space at either end, is quoted. */
 export function Name({ text }: { text: string }) {
-  return text.trim() === "" ? <code>{JSON.stringify(text)}</code> : <bdi class="name">{escapeText(text)}</bdi>;
+  if (text === "" || text !== text.trim()) return <code class="name spaced">"{escapeText(text)}"</code>;
+  return <bdi class="name">{escapeText(text)}</bdi>;
 }
 
 /** Shows a sentence from the cluster, in which backticks enclose commands. */
-export function Message({ text }: { text: string }) {
-  const parts = escapeText(text).split("`");
+export function Message({ text, multiline }: { text: string; multiline?: boolean }) {
+  const parts = escapeText(text, multiline).split("`");
   return <span>{parts.map((part, i) => (i % 2 ? <code>{part}</code> : part))}</span>;
 }
 
@@ -146,11 +147,12 @@ export function Empty({ title, children }: { title: string } & Children) {
   );
 }
 
-export function describeError(error: Error): string {
-  return escapeText(
-    error.message.replace(/^(cannot|the|you|your) /, (word) => word[0].toUpperCase() + word.slice(1)),
-    true,
-  );
+export function describeError(error: Error): ComponentChildren {
+  if (error instanceof ApiError && error.needs) return `You need the permission ${error.needs}.`;
+  const text = error.message
+    .replace(/^topic (\S+): UNKNOWN_TOPIC.*/, "The topic $1 does not exist.")
+    .replace(/^(cannot|the|you|your) /, (word) => word[0].toUpperCase() + word.slice(1));
+  return <Message text={text} multiline />;
 }
 
 function Failure({ error, retry, needs }: { error: ApiError; retry(): void; needs?: string }) {
@@ -166,12 +168,7 @@ function Failure({ error, retry, needs }: { error: ApiError; retry(): void; need
   }
   if (error.status === 403)
     return <Empty title="You do not have access to this">{needs ?? describeError(error)}</Empty>;
-  if (error.status === 404)
-    return (
-      <Empty title="Not found">
-        {describeError(error).replace(/^topic (\S+): UNKNOWN_TOPIC.*/, "The topic $1 does not exist.")}
-      </Empty>
-    );
+  if (error.status === 404) return <Empty title="Not found">{describeError(error)}</Empty>;
   return (
     <Notice tone="critical">
       <span>{describeError(error)}</span>
@@ -217,7 +214,9 @@ export function Load<T>({
             This is incomplete. It lacks:
             <ul>
               {incomplete.missing.map((part) => (
-                <li>{escapeText(part.text)}</li>
+                <li>
+                  <Message text={part.text} />
+                </li>
               ))}
             </ul>
           </div>

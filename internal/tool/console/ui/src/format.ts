@@ -12,7 +12,7 @@ export function formatCompact(n: number): string {
 }
 
 export function plural(n: Int64, noun: string): string {
-  return `${formatCount(n)} ${noun}${n === 1 ? "" : "s"}`;
+  return `${formatCount(n)} ${noun}${Number(n) === 1 ? "" : "s"}`;
 }
 
 /** Formats bytes with a decimal unit, as the command line does. */
@@ -55,9 +55,17 @@ export function formatTime(millis: Int64): string {
   return isNaN(date.getTime()) ? String(millis) : date.toISOString().replace("T", " ").slice(0, -1);
 }
 
-/** Returns the Unix milliseconds of a datetime-local input, which the console labels as UTC. */
-export function parseTime(value: string): string {
-  return String(Date.parse(value + "Z"));
+/** Returns the value of a datetime-local input, which the console labels as UTC, for a request or a command. */
+export function toUTC(value: string): string {
+  return value && value + "Z";
+}
+
+/** The pattern of a field for an offset. Its digits may be grouped, as formatCount displays them. */
+export const offsetPattern = "(\\d+|\\d{1,3}(,\\d{3})+)";
+
+/** Returns the digits of a number that matches offsetPattern, with its optional minus sign. Otherwise it returns "". */
+export function parseCount(text: string): string {
+  return new RegExp(`^-?${offsetPattern}$`).test(text) ? text.replaceAll(",", "") : "";
 }
 
 export function formatIDs(ids: number[] | null): string {

@@ -1,6 +1,7 @@
 // Form fields, and the dialog through which every change is made.
 import type { ComponentChildren, JSX } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ApiError, LostResponse, newChangeID, withChangeID } from "./api";
 import { Command, describeError, Name, Notice, type Children, type CommandLine } from "./components";
 import { useMayChange } from "./permissions";
 import type { Permissions } from "./types";
@@ -148,14 +149,31 @@ interface ChangeFormProps extends ChangeProps, Children {
   disabled?: boolean;
 }
 
+/** One attempt at a change. Repeating it sends the same request with the same ID, so the change is made at most once. */
+interface Attempt {
+  id: string;
+  apply: ChangeFormProps["apply"];
+}
+
 /** A dialog that makes a change, with the equivalent command. */
 export function ChangeForm(props: ChangeFormProps) {
   const [typed, setTyped] = useState("");
   const [message, setMessage] = useState<ComponentChildren>();
+  useLayoutEffect(() => setTyped(""), [props.confirm]); // a confirmation does not carry over to another change
+  const [unresolved, setUnresolved] = useState<Attempt>();
   const action = useAction(async () => {
-    const result = await props.apply();
-    if (result) setMessage(result);
-    else props.close();
+    const attempt = unresolved ?? { id: newChangeID(), apply: props.apply };
+    try {
+      const result = await withChangeID(attempt.id, attempt.apply);
+      if (result) setMessage(result);
+      else props.close();
+    } catch (error) {
+      const isLost = error instanceof LostResponse;
+      const isBusy = error instanceof ApiError && error.status === 503; // which reveals nothing about an earlier request
+      if (!isLost && !(unresolved && isBusy)) setUnresolved(undefined);
+      if (!isLost) throw error;
+      setUnresolved(attempt);
+    }
   });
   const result = props.hasOwnResult ? message : <Notice>{message}</Notice>;
   const blocked = props.disabled || (props.confirm !== undefined && typed !== props.confirm);
@@ -163,6 +181,19 @@ export function ChangeForm(props: ChangeFormProps) {
     <Dialog title={props.title} wide={props.wide} busy={action.busy} close={props.close}>
       {message ? (
         result
+      ) : unresolved ? (
+        <form class="stack" onSubmit={action.start}>
+          <Notice tone="warning">
+            No response arrived from the console's server, so the change may or may not have been made. Retry shows the
+            outcome, and makes the change only if the server has not made it since it started.
+          </Notice>
+          {action.error}
+          <div class="actions end">
+            <button class="primary" aria-busy={action.busy}>
+              Retry
+            </button>
+          </div>
+        </form>
       ) : (
         <form class="stack" onSubmit={action.start}>
           {props.children}
@@ -172,6 +203,9 @@ export function ChangeForm(props: ChangeFormProps) {
           <Command {...props.command} />
           {action.error}
           <div class="actions end">
+            <button type="button" disabled={action.busy} onClick={props.close}>
+              Cancel
+            </button>
             <button class={props.destructive ? "danger" : "primary"} disabled={blocked} aria-busy={action.busy}>
               {props.title}
             </button>

@@ -2,7 +2,7 @@
 import { createContext, type ComponentChildren } from "preact";
 import { useContext, useMemo } from "preact/hooks";
 import { get, usePoll, type Resource } from "./api";
-import { Badge, BrokerLink, describeError, GroupLink, PartitionLink, TopicLink, type Tone } from "./components";
+import { Badge, BrokerLink, GroupLink, Message, PartitionLink, TopicLink, type Tone } from "./components";
 import { escapeText, formatCount, formatDuration, plural } from "./format";
 import { href } from "./route";
 import type { DoctorSubject, Health, HealthCause, HealthSubject } from "./types";
@@ -123,7 +123,7 @@ export function HealthBanner({ isOverview }: { isOverview: boolean }) {
   const health = useHealth();
   let text = "";
   if (health) text = summarize(health, !isOverview);
-  else if (error && error.status !== 403) text = `The health check failed: ${describeError(error)}.`;
+  else if (error && error.status !== 403) text = `The health check failed: ${error.message}.`;
   if (error && data?.causes.length) text += ` At the last check, ${escapeText(data.causes[0].summary)}.`;
   if (text === "") return null;
   const [title, tone] = describeStatus(health?.status);
@@ -131,7 +131,7 @@ export function HealthBanner({ isOverview }: { isOverview: boolean }) {
     <section class={"banner " + (tone ?? "neutral")} aria-label="Cluster health">
       {/* Only the status is announced, because the age in the text changes with every poll. */}
       <strong role="status">{title}</strong>
-      <span>{text}</span>
+      <Message text={text} />
       {!isOverview && listProblems(health).length > 0 && <a href={href([""])}>Show causes</a>}
     </section>
   );
@@ -176,7 +176,7 @@ export function Cause({ cause, children }: { cause: HealthCause; children?: Comp
     <div class="cause">
       <h3>
         {cause.status === "healthy" ? <Badge tone="info">Notice</Badge> : <StatusBadge status={cause.status} />}{" "}
-        {escapeText(capitalize(cause.summary))}
+        <Message text={capitalize(cause.summary)} />
       </h3>
       <ul>
         {faults.map((subject) => (

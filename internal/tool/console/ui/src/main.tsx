@@ -20,6 +20,7 @@ import { Transactions } from "./pages/transactions";
 import { PermissionsContext, usePagePermissions } from "./permissions";
 import { href, useRoute } from "./route";
 import { beginSignOn, finishSignOn } from "./sso";
+import { adoptToken, findToken } from "./token";
 import "./style.css";
 
 const sections: [path: string, title: string, icon: string][] = [
@@ -221,22 +222,50 @@ function Login({ session, signOnError, done }: { session: SessionState; signOnEr
   );
 }
 
+function MissingToken() {
+  useEffect(() => {
+    document.title = "Token needed · Jocko";
+  }, []);
+  return (
+    <main class="login">
+      <Brand />
+      <div class="card stack">
+        <h1>This console needs its token</h1>
+        <p>
+          Open the whole URL that <code>jocko console</code> printed when it started, including the part from{" "}
+          <code>#token=</code> on. The token changes each time that the command starts.
+        </p>
+        <p class="muted">The token keeps other accounts on this host from using the command's credentials.</p>
+      </div>
+    </main>
+  );
+}
+
 function App({ signOnError }: { signOnError?: Error }) {
   const session = useApi("session");
   useEffect(() => sessionEvents.addEventListener("expired", session.reload), []);
+  useEffect(() => {
+    // Pasting the URL into a tab that shows the console changes only the fragment, so the page is not loaded again.
+    addEventListener("hashchange", (e) => {
+      if (findToken() !== undefined) adoptToken(new URL(e.oldURL).hash).then(session.reload);
+    });
+  }, []);
   if (!session.data)
     return (
       <main class="login">
         <Load resource={session}>{() => null}</Load>
       </main>
     );
+  if (!session.data.active && session.data.needs_token) return <MissingToken />;
   if (!session.data.active) return <Login session={session.data} signOnError={signOnError} done={session.reload} />;
   return <Frame session={session.data} reload={session.reload} />;
 }
 
 document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "system";
 const root = document.body.appendChild(document.createElement("div"));
-finishSignOn().then(
-  () => render(<App />, root),
-  (error) => render(<App signOnError={error} />, root),
-);
+adoptToken()
+  .then(finishSignOn)
+  .then(
+    () => render(<App />, root),
+    (error) => render(<App signOnError={error} />, root),
+  );

@@ -48,3 +48,10 @@ export function useParam(name: string): [string, (value: string) => void] {
   const value = useRoute().params.get(name) ?? "";
   return [value, (next) => location.replace(hrefWith({ [name]: next }))];
 }
+
+/** Handles a click on a link to a dialog. It adds no history entry, which would remain after the dialog is closed. */
+export function followInPlace(e: MouseEvent) {
+  if (e.ctrlKey || e.metaKey || e.shiftKey || e.altKey) return; // for another tab or window
+  e.preventDefault();
+  location.replace((e.currentTarget as HTMLAnchorElement).href);
+}

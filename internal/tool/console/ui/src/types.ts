@@ -57,10 +57,11 @@ export interface PostRoutes {
   "disks/simulate": { request: ExplainScenario; response: ExplainSimulation };
   "topics/counts": { request: RowNames; response: Record<string, Int64> };
   "topics/policies": { request: RowNames; response: Record<string, string> };
+  "topics/retention": { request: RowNames; response: Record<string, string> };
   "topics/plan-trim": { request: TrimQuery; response: Trim[] };
   "topics/trim": { request: TrimOffsets; response: Trim[] };
   "topics/create": { request: TopicChange; response: ChangeResult };
-  "topics/alter": { request: TopicChange; response: ChangeResult };
+  "topics/alter": { request: TopicAlteration; response: ChangeResult };
   "topics/delete": { request: TopicChange; response: DeletionResult };
   "records/read": { request: RecordQuery; response: RecordPage };
   "records/tail": { request: TailQuery; response: TailStep };
@@ -386,6 +387,7 @@ export interface EndOffsetSum {
 export interface ErrorResponse {
   error: string;
   code?: string;
+  needs?: string;
 }
 
 export interface ExplainComparison {
@@ -435,6 +437,7 @@ export interface ExplainScenario {
 export interface ExplainSimulation {
   disks: ExplainDisk[];
   topics: ExplainComparison[];
+  warning?: string;
 }
 
 export interface ExplainTier {
@@ -503,6 +506,7 @@ export interface GroupOffset {
   current: Int64 | null;
   end: Int64 | null;
   lag: Int64 | null;
+  deleted_unread?: Int64;
   lag_seconds: number | null;
   metadata: string;
   member: string;
@@ -512,6 +516,7 @@ export interface GroupOffset {
 export interface GroupOffsets {
   group: string;
   offsets: PartitionOffset[];
+  previewed: PartitionOffset[];
 }
 
 export interface GroupView {
@@ -524,6 +529,7 @@ export interface GroupView {
   topics: string[];
   lag: Int64 | null;
   lag_seconds: number | null;
+  deleted_unread?: Int64;
   error?: string;
   unavailable?: boolean;
 }
@@ -801,7 +807,7 @@ export interface RecordExport {
   partition: number | null;
   search: string;
   filter: string;
-  committed: boolean;
+  committed: boolean | null;
   key_format: string;
   value_format: string;
   from: string;
@@ -832,7 +838,7 @@ export interface RecordQuery {
   partition: number | null;
   search: string;
   filter: string;
-  committed: boolean;
+  committed: boolean | null;
   key_format: string;
   value_format: string;
   from: string;
@@ -1032,9 +1038,11 @@ export interface Series {
 export interface SessionState {
   mechanisms: string[];
   single_sign_on: boolean;
+  needs_token: boolean;
   active: boolean;
   user: string;
   read_only: boolean;
+  read_committed: boolean;
   bootstrap: string;
   tls: boolean;
   mechanism: string;
@@ -1097,7 +1105,7 @@ export interface TailQuery {
   partition: number | null;
   search: string;
   filter: string;
-  committed: boolean;
+  committed: boolean | null;
   key_format: string;
   value_format: string;
   cursor: string;
@@ -1123,6 +1131,15 @@ export interface Topic {
   internal: boolean;
   configs: Record<string, string>;
   partitions: Partition[];
+}
+
+export interface TopicAlteration {
+  topic: string;
+  partitions: number;
+  replicas: number;
+  configs: string[];
+  unset: string[];
+  force: boolean;
 }
 
 export interface TopicChange {

@@ -167,8 +167,12 @@ export function Broker({ id, tab = "partitions" }: { id: string; tab?: string })
 function stateOf(broker: BrokerView, operations?: BalanceStatus): string {
   if (broker.fenced) return "fenced";
   if (!broker.version) return "unknown"; // it did not respond
-  if (operations?.decommissioning.includes(broker.id)) return "decommissioning";
-  if (operations?.maintenance.includes(broker.id)) return "maintenance";
+  return stateOfLiveBroker(broker.id, operations);
+}
+
+export function stateOfLiveBroker(id: number, operations?: BalanceStatus): string {
+  if (operations?.decommissioning.includes(id)) return "decommissioning";
+  if (operations?.maintenance.includes(id)) return "maintenance";
   return "up";
 }
 

@@ -1,15 +1,41 @@
-// The instructions that a cluster without topics shows.
-import { useContext, useState } from "preact/hooks";
+// The instructions for connecting a first client.
+import { useContext, useEffect, useState } from "preact/hooks";
 import { Card, Command, CopyButton, SessionContext } from "../components";
 import { environmentOf, examples, securityProtocol } from "../examples";
 
-export function Connect() {
+/** Is set in the tab's storage while the user follows the instructions. */
+const followingKey = "connecting";
+
+/** Appears for a cluster without topics. The first step creates a topic, so the card then stays until the user hides it. */
+export function Connect({ isClusterEmpty }: { isClusterEmpty: boolean }) {
+  const [isFollowing, setFollowing] = useState(sessionStorage.getItem(followingKey) === "true");
+  const remember = (follows: boolean) => {
+    sessionStorage.setItem(followingKey, String(follows));
+    setFollowing(follows);
+  };
+  useEffect(() => {
+    if (isClusterEmpty) remember(true);
+  }, [isClusterEmpty]);
+  if (isClusterEmpty) return <Instructions />;
+  return isFollowing ? <Instructions hide={() => remember(false)} /> : null;
+}
+
+function Instructions({ hide }: { hide?(): void }) {
   const connection = useContext(SessionContext);
   const [example, setExample] = useState(examples[0]);
   const source = example.source(connection);
   const environment = environmentOf(connection);
   return (
-    <Card title="Connect a client">
+    <Card
+      title="Connect a client"
+      actions={
+        hide && (
+          <button class="small" onClick={hide}>
+            Hide
+          </button>
+        )
+      }
+    >
       <p>
         Any Kafka client can connect to <code>{connection.bootstrap}</code> with the security protocol{" "}
         <code>{securityProtocol(connection)}</code>. Create a topic, and send a record to it:

@@ -16,6 +16,8 @@ import {
   Empty,
   GroupLink,
   Load,
+  Message,
+  Notice,
   Page,
   Table,
   TopicLink,
@@ -173,7 +175,9 @@ function DiskUsage({ disk: d, colored }: { disk: DiskView; colored: string[] }) 
               ? `Reaches its ceiling in about ${formatDuration(d.full_in_seconds)}`
               : "At its ceiling"}
         </summary>
-        <p class="lines">{escapeText(d.text, true)}</p>
+        <p class="lines">
+          <Message text={d.text} multiline />
+        </p>
       </details>
     </div>
   );
@@ -208,9 +212,14 @@ function RetentionTable({ topics, missing }: { topics: RetentionView[]; missing:
         empty={<Empty title="No topics to show" />}
         columns={[
           { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
-          { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatSize(t.bytes, lacksLogs) },
           {
-            title: "Per day",
+            title: "Size, all replicas",
+            kind: "number",
+            sort: (t) => Number(t.bytes),
+            cell: (t) => formatSize(t.bytes, lacksLogs),
+          },
+          {
+            title: "Per day, one replica",
             kind: "number",
             sort: (t) => Number(t.bytes_per_day),
             cell: (t) => formatSize(t.bytes_per_day, !isMeasured(t)),
@@ -272,7 +281,7 @@ function WhatIf() {
   const [form, bind] = useForm({ topic: "", partitions: "", replicas: "", rate: "", configs: "", add: "", remove: "" });
   const [result, setResult] = useState<ExplainSimulation>();
   const { topic, partitions, replicas, rate } = form;
-  const configs = splitLines(form.configs.replaceAll(" ", "\n"));
+  const configs = splitLines(form.configs.replace(/ +(?=[\w.]+=)/g, "\n")); // a value such as "2 days" has a space
   const remove = form.remove.match(/\d+/g) ?? [];
   const action = useAction(async () => {
     setResult(undefined);
@@ -309,6 +318,7 @@ function WhatIf() {
       </form>
       {result && (
         <>
+          {result.warning && <Notice tone="warning">{result.warning}</Notice>}
           <Table
             label="Simulated retention"
             stacked

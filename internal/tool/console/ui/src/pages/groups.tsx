@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { post, useApi, usePoll } from "../api";
+import { post, useApi } from "../api";
 import type { Group, GroupView, TopicPartitions } from "../types";
 import { HistoryCharts, LiveChart } from "../chart";
 import {
@@ -18,9 +18,10 @@ import {
   TopicLink,
   useSearch,
 } from "../components";
-import { escapeText, formatAge, formatCount, formatIDs, parseTime } from "../format";
-import { ChangeButton, ChangeForm, Field, useForm, type ChangeProps } from "../forms";
+import { escapeText, formatAge, formatCount, formatIDs, plural } from "../format";
+import { ChangeButton, ChangeForm } from "../forms";
 import { href } from "../route";
+import { ResetOffsets } from "./groups/reset";
 
 function GroupState({ state }: { state: string }) {
   return (
@@ -88,6 +89,13 @@ function GroupTable({ groups, empty }: { groups: GroupView[]; empty: ComponentCh
           sort: (g) => g.lag_seconds ?? -1,
           cell: (g) => formatAge(g.lag_seconds),
         },
+        groups.some((g) => g.deleted_unread) && {
+          title: "Deleted unread",
+          secondary: true,
+          kind: "number",
+          sort: (g) => Number(g.deleted_unread ?? 0),
+          cell: (g) => formatCount(g.deleted_unread ?? 0),
+        },
       ]}
     />
   );
@@ -139,6 +147,7 @@ export function Group({ group }: { group: string }) {
   const detail = useApi("groups/describe", 2000, { group });
   const known = detail.data?.partitions.filter((p) => p.lag !== null) ?? [];
   const lag = known.length > 0 ? String(known.reduce((sum, p) => sum + BigInt(p.lag!), 0n)) : null;
+  const deletedUnread = known.reduce((sum, p) => sum + BigInt(p.deleted_unread ?? 0), 0n);
   const ages = known.map((p) => p.lag_seconds);
   const age = ages.length > 0 && !ages.includes(null) ? (ages as number[]).reduce((a, b) => Math.max(a, b)) : null;
   const atLeast = detail.data?.partial ? "≥ " : "";
@@ -182,6 +191,12 @@ export function Group({ group }: { group: string }) {
       <Load resource={detail}>
         {(g) => (
           <>
+            {deletedUnread > 0n && (
+              <Notice tone="warning">
+                Retention or a trim deleted {plural(String(deletedUnread), "offset")} that this group had not read. The
+                lag counts only the offsets that remain.
+              </Notice>
+            )}
             <Card>
               <Stats
                 items={[
@@ -241,6 +256,13 @@ export function Group({ group }: { group: string }) {
                     sort: (p) => p.lag_seconds ?? -1,
                     cell: (p) => formatAge(p.lag_seconds),
                   },
+                  deletedUnread > 0n && {
+                    title: "Deleted unread",
+                    secondary: true,
+                    kind: "number",
+                    sort: (p) => Number(p.deleted_unread ?? 0),
+                    cell: (p) => formatCount(p.deleted_unread ?? 0),
+                  },
                   { title: "Member", secondary: true, cell: (p) => (p.member ? <Name text={p.member} /> : "–") },
                 ]}
               />
@@ -277,98 +299,5 @@ export function Group({ group }: { group: string }) {
         )}
       </Load>
     </Page>
-  );
-}
-
-function ResetOffsets({ group, detail, close }: { group: string; detail: Group } & ChangeProps) {
-  const [form, bind] = useForm({ topic: "", partition: "", to: "earliest", offset: "", shift: "", time: "" });
-  const value = { offset: form.offset, shift: form.shift, time: parseTime(form.time) }[form.to] ?? "0";
-  const partition = form.topic && form.partition ? Number(form.partition) : null;
-  const request = { group, topic: form.topic, partition, to: form.to, value };
-  const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) =>
-    /^-?\d+$/.test(value) ? post("groups/plan-reset", request, signal) : [],
-  );
-  const target = {
-    offset: { "to-offset": form.offset },
-    shift: { "shift-by": form.shift },
-    time: { "to-datetime": form.time + "Z" },
-  }[form.to] ?? { ["to-" + form.to]: true };
-  const topics = [...new Set(detail.partitions.map((p) => p.topic))];
-  async function apply() {
-    await post("groups/reset", {
-      group,
-      offsets: plan.data!.map(({ topic, partition, offset }) => ({ topic, partition, offset: String(offset) })),
-    });
-  }
-  return (
-    <ChangeForm
-      title="Reset offsets"
-      close={close}
-      destructive
-      disabled={!plan.data?.length}
-      apply={apply}
-      command={{
-        name: "group reset-offsets",
-        args: [group],
-        flags: {
-          topic: partition === null ? form.topic : `${form.topic}-${partition}`,
-          "all-topics": !form.topic,
-          ...target,
-          execute: true,
-        },
-      }}
-    >
-      <div class="fields">
-        <Field
-          label="Topic"
-          options={[["", "All topics"], ...topics.map((t): [string, string] => [t, t])]}
-          {...bind("topic")}
-        />
-        {form.topic && <Field label="Partition" type="number" min={0} placeholder="All" {...bind("partition")} />}
-        <Field
-          label="Reset to"
-          options={[
-            ["earliest", "Earliest"],
-            ["latest", "Latest"],
-            ["offset", "Offset"],
-            ["time", "Time"],
-            ["shift", "Shift by"],
-          ]}
-          {...bind("to")}
-        />
-      </div>
-      {form.to === "offset" && <Field label="Offset" pattern="\d+" required {...bind("offset")} />}
-      {form.to === "shift" && (
-        <Field
-          label="Offsets to shift by"
-          hint="A negative number shifts backward."
-          pattern="-?\d+"
-          required
-          {...bind("shift")}
-        />
-      )}
-      {form.to === "time" && <Field label="Time (UTC)" type="datetime-local" required {...bind("time")} />}
-      {plan.error?.code === "NON_EMPTY_GROUP" ? (
-        <Notice tone="warning">The group has active members. Stop them first.</Notice>
-      ) : (
-        <Load resource={plan}>
-          {(rows) => (
-            <Table
-              label="Preview"
-              pageRows={10}
-              rows={rows}
-              empty={<p class="muted">There is nothing to preview yet.</p>}
-              columns={[
-                { title: "Partition", cell: (r) => <Name text={`${r.topic}-${r.partition}`} /> },
-                { title: "Current", kind: "number", cell: (r) => formatCount(r.current) },
-                { title: "New", kind: "number", cell: (r) => <strong>{formatCount(r.offset)}</strong> },
-                rows.some((r) => r.note) && { title: "Note", cell: (r) => <span class="name">{r.note}</span> },
-              ]}
-            />
-          )}
-        </Load>
-      )}
-      <p>Consumers will skip records or process them again.</p>
-    </ChangeForm>
   );
 }

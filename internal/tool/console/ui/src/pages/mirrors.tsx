@@ -8,6 +8,7 @@ import {
   Command,
   Empty,
   Load,
+  Message,
   Name,
   Notice,
   Page,
@@ -63,7 +64,9 @@ function MirrorCard({ mirror: m }: { mirror: Mirror }) {
         From <Name text={m.bootstrap.join(", ") || m.source_config} />
       </p>
       {m.problems.map((problem) => (
-        <Notice tone="warning">{escapeText(problem)}</Notice>
+        <Notice tone="warning">
+          <Message text={problem} />
+        </Notice>
       ))}
       <Stats
         items={[

@@ -8,6 +8,7 @@ import {
   Command,
   GroupLink,
   Load,
+  Message,
   Page,
   Snippet,
   Stats,
@@ -15,11 +16,12 @@ import {
   TopicLink,
   type Tone,
 } from "../components";
-import { escapeText, formatBytes, formatCount } from "../format";
+import { formatBytes, formatCount } from "../format";
 import { Cause, HealthContext, isStale, listUnhealthy, StatusBadge, SubjectLinks } from "../health";
 import { Moves, useMoves } from "../operations";
 import { href } from "../route";
 import type {
+  BalanceStatus,
   Broker,
   Controller,
   DoctorFinding,
@@ -30,12 +32,13 @@ import type {
   NodeView,
 } from "../types";
 import { BackupSummary } from "./backup";
-import { BrokerState } from "./brokers";
+import { BrokerState, stateOfLiveBroker } from "./brokers";
 import { Connect } from "./connect";
 
 export function Overview() {
   const health = useContext(HealthContext).data;
   const isEmpty = health?.partitions === 0;
+  const moves = useMoves();
   const diagnosis = useApi("doctor", 30_000);
   const kinds = health?.causes.map((cause) => cause.kind).join();
   useEffect(() => {
@@ -44,12 +47,12 @@ export function Overview() {
   return (
     <Page title="Overview">
       <HealthSummary findings={diagnosis.data?.findings ?? []} />
-      {isEmpty && <Connect />}
+      <Connect isClusterEmpty={isEmpty} />
       <Charts />
       <Findings diagnosis={diagnosis} causes={health?.causes ?? []} />
-      <Brokers />
+      <Brokers operations={moves.data} />
       <BackupSummary />
-      <Moves moves={useMoves()} />
+      <Moves moves={moves} />
     </Page>
   );
 }
@@ -237,7 +240,9 @@ function Remedy({ finding: f }: { finding: DoctorFinding }) {
     <div class="stack remedy">
       <p>{f.fix}</p>
       {f.obstacles?.map((line) => (
-        <p class="muted">{escapeText(line)}</p>
+        <p class="muted">
+          <Message text={line} />
+        </p>
       ))}
       {f.actions.map((a) => (
         <>
@@ -275,16 +280,18 @@ function Findings({ diagnosis, causes }: { diagnosis: Resource<DoctorReport>; ca
             {d.findings.filter(isFurther).map((f, i) => (
               <details class="finding" key={f.id + i} open={i === 0 && f.severity === "critical"}>
                 <summary>
-                  <Badge tone={f.severity as Tone}>{f.severity}</Badge> {escapeText(f.summary)}
+                  <Badge tone={f.severity as Tone}>{f.severity}</Badge> <Message text={f.summary} />
                 </summary>
                 <div class="stack">
                   <ul>
                     {f.evidence.map((line) => (
-                      <li>{escapeText(line)}</li>
+                      <li>
+                        <Message text={line} />
+                      </li>
                     ))}
                     {f.symptoms?.map((s) => (
                       <li>
-                        Effect: {escapeText(s.summary)} <Subjects subjects={s.subjects ?? []} />
+                        Effect: <Message text={s.summary} /> <Subjects subjects={s.subjects ?? []} />
                       </li>
                     ))}
                   </ul>
@@ -308,7 +315,7 @@ function Findings({ diagnosis, causes }: { diagnosis: Resource<DoctorReport>; ca
                     .filter((s) => !isDenied(s))
                     .map((s) => (
                       <li>
-                        {s.check} ({escapeText(s.detail)})
+                        {s.check} (<Message text={s.detail} />)
                       </li>
                     ))}
                 </ul>
@@ -335,16 +342,23 @@ function NodeName({ id, broker }: NodeRow) {
   return <>{id < 0 ? "Voter without a node" : `Controller ${id}`}</>;
 }
 
-function NodeStatus({ id, broker, controller, node, hasController }: NodeRow & { hasController: boolean }) {
+function NodeStatus({
+  id,
+  broker,
+  controller,
+  node,
+  hasController,
+  operations,
+}: NodeRow & { hasController: boolean; operations?: BalanceStatus }) {
   if (id < 0) return <Badge tone="warning">Missing</Badge>;
   if (controller?.fenced) return <Badge tone="critical">Down</Badge>;
   if (broker?.fenced) return <BrokerState id={id} state="fenced" />;
   if (hasController && node?.down) return <Badge tone="warning">Lagging</Badge>;
-  if (broker) return <BrokerState id={id} state={hasController ? "up" : "unknown"} />;
+  if (broker) return <BrokerState id={id} state={hasController ? stateOfLiveBroker(id, operations) : "unknown"} />;
   return hasController ? <Badge tone="good">Up</Badge> : <Badge>Unknown</Badge>;
 }
 
-function Brokers() {
+function Brokers({ operations }: { operations?: BalanceStatus }) {
   return (
     <Card title="Brokers and quorum">
       <Load resource={useApi("cluster", 3000)}>
@@ -371,7 +385,10 @@ function Brokers() {
                 rows={rows}
                 columns={[
                   { title: "Node", cell: (r) => <NodeName {...r} /> },
-                  { title: "Status", cell: (r) => <NodeStatus {...r} hasController={cluster.controller >= 0} /> },
+                  {
+                    title: "Status",
+                    cell: (r) => <NodeStatus {...r} hasController={cluster.controller >= 0} operations={operations} />,
+                  },
                   {
                     title: "Address",
                     cell: (r) => (r.broker ? `${r.broker.host}:${r.broker.port}` : r.node?.address || "–"),

@@ -1,7 +1,7 @@
 // The records tab of a topic. Its parts are in the directory records.
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { post, usePoll } from "../api";
-import { Card, Command, Empty, Load, Notice } from "../components";
+import { Card, Empty, Load, Notice, SessionContext } from "../components";
 import { plural } from "../format";
 import { href, hrefWith, useRoute } from "../route";
 import type { UnavailablePartitions } from "../types";
@@ -10,8 +10,8 @@ import { useDownload } from "./records/download";
 import { SendAgain } from "./records/produce";
 import {
   parseSelection,
+  SelectionCommand,
   SelectionForm,
-  toCommand,
   toQuery,
   toStart,
   type Query,
@@ -25,7 +25,7 @@ export { Produce } from "./records/produce";
 /** version changes when the records should be read again. */
 export function Records({ topic, version }: { topic: string; version: number }) {
   const { params } = useRoute();
-  const selection = parseSelection(params);
+  const selection = parseSelection(params, useContext(SessionContext).read_committed);
   const isLive = selection.from === "live";
   const [submissions, setSubmissions] = useState(0);
   const key = JSON.stringify([selection, !isLive && version, submissions]);
@@ -51,7 +51,7 @@ export function Records({ topic, version }: { topic: string; version: number }) 
       ) : (
         <Pages key={key} query={{ ...query, ...toStart(selection) }} restart={readAgain} />
       )}
-      <Command {...toCommand(topic, selection)} />
+      <SelectionCommand topic={topic} selection={selection} />
       {offset && params.has("resend") && <SendAgain key={"resend" + record} address={address} close={closeSendAgain} />}
       {offset && !params.has("resend") && <RecordDialog key={record} address={address} formats={formats} />}
     </Card>
@@ -100,7 +100,10 @@ function Pages({ query, restart }: { query: Query & ReturnType<typeof toStart>; 
               query.search || query.filter ? (
                 <Empty title="No record matches">{plural(p.scanned, "record")} searched.</Empty>
               ) : (
-                <Empty title={p.unavailable.length > 0 ? "No records could be read" : "No records here"} />
+                <Empty title={p.unavailable.length > 0 ? "No records could be read" : "No records here"}>
+                  {query.committed &&
+                    "Read committed hides aborted records, and all records from the start of an open transaction on."}
+                </Empty>
               )
             }
           />

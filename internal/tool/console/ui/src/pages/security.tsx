@@ -4,7 +4,7 @@ import type { ACLEntry, Quotas, User } from "../types";
 import { Badge, Card, Command, Empty, Load, Name, Page, Table, Tabs, useSearch } from "../components";
 import { formatBytes } from "../format";
 import { ChangeButton, ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../forms";
-import { href } from "../route";
+import { href, hrefWith, useParam } from "../route";
 
 export function Security({ tab = "users" }: { tab?: string }) {
   return (
@@ -49,7 +49,7 @@ function Users() {
                 title: "User",
                 sort: (u) => u.user,
                 cell: (u) => (
-                  <a href={href(["security", "acls"], { q: "User:" + u.user })}>
+                  <a href={href(["security", "acls"], { principal: "User:" + u.user })}>
                     <Name text={u.user} />
                   </a>
                 ),
@@ -169,6 +169,7 @@ function resourceFlag(type: string, name: string) {
 function ACLs() {
   const acls = useApi("acls", 5000);
   const [search, matches] = useSearch("Search principals and resources");
+  const [principal] = useParam("principal");
   const describe = (a: ACLEntry) =>
     `${a.permission} ${a.principal} ${a.operation} on ${a.resource_type} ${a.resource_name}`;
   const remove = (a: ACLEntry) => (
@@ -212,12 +213,18 @@ function ACLs() {
           </ChangeButton>
         )}
       </div>
+      {principal && (
+        <p>
+          Only the ACLs that name <Name text={principal} /> are shown. Those of <code>User:*</code> apply too.{" "}
+          <a href={hrefWith({ principal: "" })}>Show all ACLs</a>
+        </p>
+      )}
       <Load resource={acls}>
         {(all) => (
           <Table
             label="ACLs"
             stacked
-            rows={all.filter((a) => matches(a.principal, a.resource_name))}
+            rows={all.filter((a) => (!principal || a.principal === principal) && matches(a.principal, a.resource_name))}
             id={(a) => JSON.stringify(a)}
             empty={<Empty title="No ACLs to show" />}
             columns={[
@@ -244,7 +251,7 @@ function ACLs() {
           />
         )}
       </Load>
-      <Command name="acl list" />
+      <Command name="acl list" flags={{ principal }} />
     </Card>
   );
 }

@@ -1,6 +1,6 @@
 import { useContext, useState } from "preact/hooks";
 import { post, useApi, useRowDetails, type Resource } from "../api";
-import type { ConfigView, DeletionResult, Partition, Topic, TopicChange, TopicSizes, TopicView } from "../types";
+import type { ConfigView, DeletionResult, Partition, Topic, TopicSizes, TopicView } from "../types";
 import { HistoryCharts, useHistory } from "../chart";
 import {
   Badge,
@@ -40,13 +40,9 @@ import { Consumers } from "./groups";
 import { MirroredNotice } from "./mirrors";
 import { Produce, Records } from "./records";
 import { TopicSubjects } from "./schemas";
+import { AddPartitions, EditConfig } from "./topics/alter";
 import { MovePartition } from "./topics/move";
 import { TrimRecords } from "./topics/trim";
-
-/** Sends a topic change and returns the broker's warning, if any. */
-async function changeTopic(action: "create" | "alter", change: Partial<TopicChange>) {
-  return (await post(`topics/${action}`, change)).warning;
-}
 
 /** The number of a topic's partitions in each condition. */
 type ConditionCounts = Record<string, number>;
@@ -91,6 +87,11 @@ function TopicStatus({ topic, counts }: { topic: string; counts: ConditionCounts
   return isUnknown ? <Badge>Unknown</Badge> : <Badge tone="good">In sync</Badge>;
 }
 
+/** Loads the configured retention of topics. It does not poll, because a denial adds to the audit log. */
+function useRetention(topics: string[]) {
+  return useRowDetails(topics, 0, (body, signal) => post("topics/retention", body, signal));
+}
+
 export function Topics() {
   const topics = useApi("topics", 5000);
   const [search, matches, text] = useSearch("Search topics");
@@ -101,7 +102,8 @@ export function Topics() {
   const records = useRowDetails(shown, 10_000, (body, signal) => post("topics/counts", body, signal));
   // This does not poll, because a denial adds to the audit log.
   const policies = useRowDetails(shown, 0, (body, signal) => post("topics/policies", body, signal));
-  const detailsError = !topics.error && (records.error ?? policies.error);
+  const retention = useRetention(shown);
+  const detailsError = !topics.error && (records.error ?? policies.error ?? retention.error);
   function formatRecords({ topic }: TopicView) {
     const count = records.error ? undefined : records.data?.get(topic);
     const mayBeCompacted = policies.data?.get(topic)?.includes("compact") ?? true;
@@ -162,6 +164,7 @@ export function Topics() {
                   sort: (t) => Number(t.bytes),
                   cell: (t) => formatSize(t.bytes, t.bytes_partial),
                 },
+                { title: "Retention", secondary: true, cell: (t) => retention.data?.get(t.topic) ?? "–" },
               ]}
             />
           )}
@@ -169,12 +172,12 @@ export function Topics() {
         {detailsError && (
           <Notice tone="warning">
             <span>Some columns are missing. {describeError(detailsError)}</span>
-            <button onClick={() => [records, policies].forEach((column) => column.reload())}>Retry</button>
+            <button onClick={() => [records, policies, retention].forEach((column) => column.reload())}>Retry</button>
           </Notice>
         )}
         <Command name="topic list" flags={{ internal: !!internal }} />
       </Card>
-      {topics.data?.every((t) => t.internal) && <Connect />}
+      <Connect isClusterEmpty={!!topics.data?.every((t) => t.internal)} />
     </Page>
   );
 }
@@ -192,7 +195,9 @@ function CreateTopic({ close }: ChangeProps) {
       title="Create topic"
       close={close}
       command={{ name: "topic create", args: [topic], flags: { partitions, replicas, config: configs } }}
-      apply={() => changeTopic("create", { topic, partitions: +partitions, replicas: +replicas, configs })}
+      apply={async () =>
+        (await post("topics/create", { topic, partitions: +partitions, replicas: +replicas, configs })).warning
+      }
     >
       <Field label="Name" required {...bind("topic")} />
       <div class="fields">
@@ -213,6 +218,7 @@ function CreateTopic({ close }: ChangeProps) {
 export function Topic({ topic, tab = "records" }: { topic: string; tab?: string }) {
   const detail = useApi("topics/partitions", 3000, { topic });
   const sizes = useApi("topics/sizes", 10_000, { topic });
+  const retention = useRetention([topic]);
   const [recordsVersion, setRecordsVersion] = useState(0);
   const [unsaved, setUnsaved] = useState<DeletionResult>();
   const reloadRecords = () => {
@@ -246,7 +252,11 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
       )}
       <MirroredNotice topic={topic} />
       <Card>
-        <Load resource={detail}>{(d) => <TopicStats topic={topic} partitions={d.partitions} sizes={sizes} />}</Load>
+        <Load resource={detail}>
+          {(d) => (
+            <TopicStats topic={topic} partitions={d.partitions} sizes={sizes} retention={retention.data?.get(topic)} />
+          )}
+        </Load>
       </Card>
       {detail.error?.status !== 404 && detail.error?.status !== 403 && (
         <>
@@ -267,7 +277,9 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
           {tab === "consumers" && <Consumers topic={topic} />}
           {tab === "traffic" && <HistoryCharts topic={topic} fallback={<Empty title="No history is available" />} />}
           {tab === "schemas" && <TopicSubjects topic={topic} />}
-          {tab === "configs" && <Configs topic={topic} editable={detail.data?.internal === false} />}
+          {tab === "configs" && (
+            <Configs topic={topic} editable={detail.data?.internal === false} changed={retention.reload} />
+          )}
         </>
       )}
     </Page>
@@ -282,10 +294,12 @@ function TopicStats({
   topic,
   partitions,
   sizes,
+  retention,
 }: {
   topic: string;
   partitions: Partition[];
   sizes: Resource<TopicSizes>;
+  retention?: string;
 }) {
   const counts = partitions.map(countOffsets);
   const tieredBytes = partitions.reduce((sum, p) => sum + Number(p.tier?.size ?? 0), 0);
@@ -310,6 +324,10 @@ function TopicStats({
         ],
         ["Size on disk", formatSize(sizes.data?.bytes ?? null, !!sizes.incomplete)],
         ...tiered,
+        [
+          "Retention",
+          retention ? <a href={href(["topics", topic, "configs"], { q: "retention" })}>{retention}</a> : "–",
+        ],
         [
           "Produce rate",
           rate === null ? (
@@ -432,13 +450,15 @@ function Partitions({ topic, detail, sizes }: { topic: string; detail: Resource<
   );
 }
 
-const isOverride = (c: ConfigView) => c.source === "DYNAMIC_TOPIC_CONFIG";
-
-function Configs({ topic, editable }: { topic: string; editable: boolean }) {
+function Configs({ topic, editable, changed }: { topic: string; editable: boolean; changed(): void }) {
   const configs = useApi("topics/configs", 5000, { topic });
   const mayEdit = useMayChange("alter_topic_configs");
+  const reload = () => {
+    configs.reload();
+    changed();
+  };
   const edit = (c: ConfigView) => (
-    <ChangeButton label="Edit" subject={c.key} class="small" done={configs.reload}>
+    <ChangeButton label="Edit" subject={c.key} class="small" done={reload}>
       {(close) => <EditConfig topic={topic} config={c} close={close} />}
     </ChangeButton>
   );
@@ -447,47 +467,6 @@ function Configs({ topic, editable }: { topic: string; editable: boolean }) {
       <ConfigTable configs={configs} actions={editable && mayEdit ? edit : undefined} />
       <Command name="config describe topic" args={[topic]} flags={{ all: true }} />
     </Card>
-  );
-}
-
-function EditConfig({ topic, config, close }: { topic: string; config: ConfigView } & ChangeProps) {
-  const [form, bind] = useForm({ value: config.value ?? "", reset: false });
-  const [configs, unset] = form.reset ? [[], [config.key]] : [[`${config.key}=${form.value}`], []];
-  const deletes = /retention|cleanup\.policy/.test(config.key);
-  return (
-    <ChangeForm
-      title="Save config"
-      close={close}
-      destructive={deletes}
-      command={{ name: "topic alter", args: [topic], flags: { config: configs, unset } }}
-      apply={() => changeTopic("alter", { topic, configs, unset })}
-    >
-      <Field label={config.key} hint={config.doc?.replace(/<[^>]*>/g, "")} disabled={form.reset} {...bind("value")} />
-      {isOverride(config) && <Checkbox label="Reset to the default" {...bind("reset")} />}
-      {deletes && (
-        <p>
-          Records that the new value no longer retains are <strong>deleted permanently</strong>.
-        </p>
-      )}
-    </ChangeForm>
-  );
-}
-
-function AddPartitions({ topic, count, close }: { topic: string; count: number } & ChangeProps) {
-  const [{ partitions }, bind] = useForm({ partitions: String(count + 1) });
-  return (
-    <ChangeForm
-      title="Add partitions"
-      close={close}
-      command={{ name: "topic alter", args: [topic], flags: { partitions } }}
-      apply={() => changeTopic("alter", { topic, partitions: +partitions })}
-    >
-      <Field label="New total" type="number" min={count + 1} required {...bind("partitions")} />
-      <p>
-        Partitions cannot be removed. Keys will map to different partitions, so new records may overtake older ones with
-        the same key.
-      </p>
-    </ChangeForm>
   );
 }
 

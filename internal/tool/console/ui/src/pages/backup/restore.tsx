@@ -7,6 +7,7 @@ import { ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../../fo
 import type { CheckpointView, DeletedTopic, RestorePlan, RestoreRequest } from "../../types";
 import { CompleteTime, isChanged, Lines, listInexact, State } from "./parts";
 import { Progress } from "./progress";
+import { nameFields } from "./wording";
 
 /** A restore is either of a deleted topic, or from a checkpoint of the backup with the given ID. */
 interface RestoreProps extends ChangeProps {
@@ -59,6 +60,9 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
 
   async function apply() {
     const begun = await post("backup/restore", request);
+    const isAlreadyRestored = !restoresAnything(begun) && begun.topics.some((t) => t.result === "unchanged");
+    if (isAlreadyRestored && !begun.blockers?.length)
+      return <Notice tone="good">An earlier request has already restored this, so nothing more was changed.</Notice>;
     if (begun.blockers?.length || !restoresAnything(begun)) {
       plan.reload();
       throw new Error("Nothing was restored, because the cluster has changed since the plan was made.");
@@ -130,7 +134,7 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
 function Plan({ plan }: { plan: RestorePlan }) {
   return (
     <>
-      <Lines title="The restore cannot begin" tone="critical" lines={plan.blockers} />
+      <Lines title="The restore cannot begin" tone="critical" lines={plan.blockers?.map(nameFields)} />
       {!plan.blockers?.length && !restoresAnything(plan) && (
         <Notice>There is nothing to restore, because each topic is skipped or has already been restored.</Notice>
       )}
@@ -169,7 +173,7 @@ function Plan({ plan }: { plan: RestorePlan }) {
         </p>
       )}
       <Lines title="ACLs" lines={plan.created_acls} />
-      <Lines title="Notes" lines={plan.notes} />
+      <Lines title="Notes" lines={plan.notes?.map(nameFields)} />
     </>
   );
 }

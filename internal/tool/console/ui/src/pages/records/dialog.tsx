@@ -1,7 +1,7 @@
 // The dialog that shows one record.
 import { useState } from "preact/hooks";
 import { downloadRecord, useApi } from "../../api";
-import { Command, Load, Notice, Stats, Table } from "../../components";
+import { Command, Load, Message, Notice, Stats, Table } from "../../components";
 import { escapeText, formatBytes, formatCount, formatHexDump, formatTime, indentJSON } from "../../format";
 import { Dialog, useAction } from "../../forms";
 import { useMayChange } from "../../permissions";
@@ -20,10 +20,11 @@ export function RecordDialog({ address, formats }: { address: RecordAddress; for
     <Dialog title="Record" wide close={() => location.replace(hrefWith({ record: "" }))}>
       <div class="stack">
         <Load resource={record}>{(r) => <RecordDetails record={r} address={address} formats={formats} />}</Load>
+        {/* With read_committed, the command would print a later record instead of an aborted one. */}
         <Command
           name="consume"
           args={[topic]}
-          flags={{ partition, offset, count: "1", ...formatFlags(formats), json: true }}
+          flags={{ partition, offset, count: "1", uncommitted: true, ...formatFlags(formats), json: true }}
         />
       </div>
     </Dialog>
@@ -139,7 +140,11 @@ function PayloadView({
         </button>
       </div>
       {saving.error}
-      {p.error && <Notice tone="warning">Cannot decode it: {escapeText(p.error)}</Notice>}
+      {p.error && (
+        <Notice tone="warning">
+          Cannot decode it: <Message text={p.error} />
+        </Notice>
+      )}
       <pre tabIndex={0} class={view === "Hex" ? "hex" : ""}>
         {view === "Hex"
           ? formatHexDump(p.raw)

@@ -45,6 +45,11 @@ const headerHints: Record<string, string> = {
   json: 'A list such as [{"key": "a", "value": "text"}, {"key": "b", "value_base64": "AP8="}].',
 };
 
+const headerErrors: Record<string, string> = {
+  lines: "Write each header as key=value. For a key that has a space, select the encoding JSON.",
+  json: "This is not a JSON list.",
+};
+
 /** The longest record that the equivalent command spells out. */
 const maxCommandInput = 4000;
 
@@ -53,14 +58,18 @@ function encodePayload(name: string, encoding: string, text: string) {
   return encoding === "base64" ? { [name + "_base64"]: text.trim() } : { [name]: encoding === "null" ? null : text };
 }
 
-function parseHeaderLines(text: string): Pair[] {
-  return splitLines(text).map((line) => {
+/** Returns undefined for a line such as "a: b", "a:b" or "a = b", whose key would not be the one that was meant. */
+function parseHeaderLines(text: string): Pair[] | undefined {
+  const headers = splitLines(text).map((line) => {
     const at = line.indexOf("=");
     return at < 0 ? { key: line, value: null } : { key: line.slice(0, at), value: line.slice(at + 1) };
   });
+  return headers.some(({ key, value }) => /\s/.test(key) || (value === null && key.includes(":")))
+    ? undefined
+    : headers;
 }
 
-/** Returns undefined for anything but a JSON list. The server checks its elements. */
+/** Returns undefined for invalid lines, and for JSON that is not a list. The server checks the list's elements. */
 function parseHeaders(form: Form): Pair[] | undefined {
   if (form.headersAs === "lines") return parseHeaderLines(form.headers);
   try {
@@ -92,6 +101,12 @@ function toSchemaFlags(part: string, selector: Selector | null) {
     [part + "-schema-id"]: id > 0 && String(id),
     [part + "-message"]: message,
   };
+}
+
+/** Returns the flag that keeps jocko produce from encoding data with a schema that the topic may have. */
+function toUnencodedFlag(part: string, encoding: string, hasSchema?: boolean) {
+  const isUnencoded = encoding === "text" || encoding === "base64";
+  return { [part + "-format"]: isUnencoded && hasSchema !== false && "none" };
 }
 
 function SchemaFields({ label, subject, value, set }: { label: string; subject: string } & Binding<SchemaChoice>) {
@@ -217,6 +232,8 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
           partition: form.partition,
           ...toSchemaFlags("key", keySchema),
           ...toSchemaFlags("value", valueSchema),
+          ...toUnencodedFlag("key", form.keyAs, has?.key),
+          ...toUnencodedFlag("value", form.valueAs, has?.value),
         },
         input: form.keyAs && form.valueAs && input.length <= maxCommandInput ? input : undefined,
       }}
@@ -254,7 +271,7 @@ export function Produce({ topic, initial = blankForm, close }: { topic: string; 
       <Field
         label="Headers"
         type="textarea"
-        hint={headers ? headerHints[form.headersAs] : "This is not a JSON list."}
+        hint={(headers ? headerHints : headerErrors)[form.headersAs]}
         {...bind("headers")}
       />
       <Field label="Header encoding" options={headerEncodings} {...bind("headersAs")} />

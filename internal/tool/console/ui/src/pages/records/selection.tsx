@@ -1,18 +1,27 @@
 // The form that selects records, and its translations into a request and a command.
 import { useEffect, useState } from "preact/hooks";
-import type { CommandLine } from "../../components";
-import { parseTime } from "../../format";
+import { Command, type CommandLine } from "../../components";
+import { offsetPattern, parseCount, toUTC } from "../../format";
 import { Checkbox, Field } from "../../forms";
 
 const parameters = ["from", "at", "partition", "search", "filter", "key_format", "value_format", "committed"] as const;
 
-/** The selection of records, as it appears in the URL. An empty from is the newest records, and an empty format is auto. */
+/**
+ * The selection of records, as it appears in the URL. An empty from is the newest records, and an empty format is auto.
+ * committed is 1 or 0.
+ */
 export type Selection = Record<(typeof parameters)[number], string>;
 
 export type Formats = Pick<Selection, "key_format" | "value_format">;
 
-export function parseSelection(params: URLSearchParams): Selection {
-  return Object.fromEntries(parameters.map((name) => [name, params.get(name) ?? ""])) as Selection;
+/** readCommitted is the console's isolation level, which applies unless the URL selects one. */
+export function parseSelection(params: URLSearchParams, readCommitted: boolean): Selection {
+  const selection = Object.fromEntries(parameters.map((name) => [name, params.get(name) ?? ""])) as Selection;
+  return { ...selection, committed: selection.committed || (readCommitted ? "1" : "0") };
+}
+
+function isCommitted(s: Selection): boolean {
+  return s.committed !== "0";
 }
 
 /** Returns the part of a request that pages, downloads and the live tail share. */
@@ -24,7 +33,7 @@ export function toQuery(topic: string, s: Selection) {
     filter: s.filter,
     key_format: s.key_format,
     value_format: s.value_format,
-    committed: !!s.committed,
+    committed: isCommitted(s),
   };
 }
 
@@ -34,7 +43,7 @@ export type Query = ReturnType<typeof toQuery>;
 export function toStart(s: Selection) {
   return {
     from: s.from || "newest",
-    at: s.from === "time" ? parseTime(s.at) : s.from === "offset" ? s.at : "0",
+    at: s.from === "time" ? toUTC(s.at) : s.from === "offset" ? parseCount(s.at) || s.at : "0",
   };
 }
 
@@ -43,13 +52,41 @@ export function formatFlags(formats: Formats): CommandLine["flags"] {
   return { "key-format": formats.key_format, "value-format": formats.value_format };
 }
 
-export function toCommand(topic: string, s: Selection): CommandLine {
-  const offset = { "": "-50", live: "end", offset: s.at, time: s.at + "Z" }[s.from];
+/** Shows the command that reads the same records, if there is one. */
+export function SelectionCommand({ topic, selection }: { topic: string; selection: Selection }) {
+  if (selection.search || selection.filter)
+    return (
+      <p class="muted">
+        No command does the same, because <code>jocko consume</code> can neither search nor filter. Download saves the
+        matching records.
+      </p>
+    );
+  return (
+    <>
+      {selection.from === "" && selection.partition === "" && (
+        <p class="muted">This command prints the newest 50 offsets of each partition:</p>
+      )}
+      <Command {...toCommand(topic, selection)} />
+    </>
+  );
+}
+
+function toCommand(topic: string, s: Selection): CommandLine {
+  const { at } = toStart(s);
+  const offset = { "": "-50", live: "end", offset: at, time: at }[s.from];
   const exit = s.from !== "live";
   return {
     name: "consume",
     args: [topic],
-    flags: { offset, partition: s.partition, committed: !!s.committed, exit, ...formatFlags(s), json: true },
+    flags: {
+      offset,
+      partition: s.partition,
+      committed: isCommitted(s),
+      uncommitted: !isCommitted(s),
+      exit,
+      ...formatFlags(s),
+      json: true,
+    },
   };
 }
 
@@ -100,7 +137,7 @@ export function SelectionForm({ selection, submit }: { selection: Selection; sub
     <form class="stack selection" onSubmit={onSubmit}>
       <div class="toolbar">
         <Field label="Start" options={startOptions} value={form.from} set={(from) => choose({ from, at: "" })} />
-        {form.from === "offset" && <Field label="Offset" pattern="\d{1,19}" required {...bind("at")} />}
+        {form.from === "offset" && <Field label="Offset" pattern={offsetPattern} required {...bind("at")} />}
         {form.from === "time" && <Field label="Time (UTC)" type="datetime-local" required {...bind("at")} />}
         <Field label="Partition" type="number" min={0} placeholder="All" {...bind("partition")} />
         <Field
@@ -115,7 +152,11 @@ export function SelectionForm({ selection, submit }: { selection: Selection; sub
           value={form.value_format}
           set={(value_format) => choose({ value_format })}
         />
-        <Checkbox label="Read committed" value={!!form.committed} set={(on) => choose({ committed: on ? "1" : "" })} />
+        <Checkbox
+          label="Read committed"
+          value={isCommitted(form)}
+          set={(on) => choose({ committed: on ? "1" : "0" })}
+        />
       </div>
       <div class="toolbar matching">
         <Field label="Search" placeholder="Text in key, value or headers" {...bind("search")} />

@@ -1,8 +1,8 @@
 // The list of records, and the notices that pages and the live tail share.
 import type { ComponentChildren } from "preact";
-import { Badge, Notice, Table, type Tone } from "../../components";
+import { Badge, Message, Notice, Table, type Tone } from "../../components";
 import { escapeText, formatBytes, formatCount, formatHex, formatTime, plural } from "../../format";
-import { hrefWith } from "../../route";
+import { followInPlace, hrefWith } from "../../route";
 import type { Int64, Payload, RecordView, UnavailablePartitions } from "../../types";
 
 export function Preview({ payload: p }: { payload: Payload | null }) {
@@ -45,7 +45,7 @@ export const uncommittedStates: Record<string, { label: string; tone: Tone; expl
 function ValueCell({ record, link }: { record: RecordView; link: string }) {
   const state = uncommittedStates[record.transaction ?? ""];
   return (
-    <span class={record.transaction === "aborted" ? "open aborted" : "open"} onClick={() => location.assign(link)}>
+    <span class={record.transaction === "aborted" ? "open aborted" : "open"} onClick={() => location.replace(link)}>
       {state && <Badge tone={state.tone}>{state.label}</Badge>}
       <Preview payload={record.value} />
     </span>
@@ -67,7 +67,11 @@ export function RecordTable({ records, empty }: { records: RecordView[]; empty: 
             title: "Offset",
             kind: "number",
             cell: (r) => (
-              <a href={hrefWith({ record: id(r) })} aria-label={`Open offset ${r.offset} of partition ${r.partition}`}>
+              <a
+                href={hrefWith({ record: id(r) })}
+                onClick={followInPlace}
+                aria-label={`Open offset ${r.offset} of partition ${r.partition}`}
+              >
                 {r.offset}
               </a>
             ),
@@ -124,7 +128,9 @@ export function ScanWarnings({ warnings, undecoded }: { warnings: string[]; unde
   return (
     <>
       {warnings.map((text) => (
-        <Notice tone="warning">{escapeText(text)}</Notice>
+        <Notice tone="warning">
+          <Message text={text} />
+        </Notice>
       ))}
       {Number(undecoded) > 0 && (
         <Notice tone="warning">

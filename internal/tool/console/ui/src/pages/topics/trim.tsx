@@ -1,7 +1,7 @@
 // The dialog that deletes the oldest records of a topic.
 import { post, usePoll } from "../../api";
-import { Load, Name, Table } from "../../components";
-import { escapeText, formatCount, parseTime } from "../../format";
+import { Load, Message, Name, Notice, Table } from "../../components";
+import { formatCount, offsetPattern, parseCount, plural, toUTC } from "../../format";
 import { ChangeForm, Field, useForm, type ChangeProps } from "../../forms";
 import type { Trim } from "../../types";
 
@@ -10,15 +10,46 @@ function countDeleted(trim: Trim): bigint {
   return count > 0n ? count : 0n;
 }
 
+/** Returns why a partition would reject its trim, without Kafka's name of the error. */
+function describeRejection(trim: Trim): string {
+  return trim.error?.replace(/^[A-Z_]+: /, "") ?? "";
+}
+
+/** Sums up all pages of the preview. */
+function Summary({ trims, rejected }: { trims: Trim[]; rejected: Trim[] }) {
+  const total = trims.reduce((sum, t) => sum + countDeleted(t), 0n);
+  const [first] = rejected;
+  return (
+    <>
+      {first && (
+        <Notice tone="warning">
+          <Message
+            text={
+              `${plural(rejected.length, "partition")} cannot be trimmed, and will stay unchanged. ` +
+              `${first.topic}-${first.partition}: ${describeRejection(first)}`
+            }
+          />
+        </Notice>
+      )}
+      <strong role="status">
+        {trims.length === 0
+          ? "There is nothing to delete."
+          : `This deletes ${plural(String(total), "offset")} from ${plural(trims.length, "partition")}.`}
+      </strong>
+    </>
+  );
+}
+
 export function TrimRecords({ topic, partitions, close }: { topic: string; partitions: number } & ChangeProps) {
   const [form, bind] = useForm({ partition: "", before: "time", offset: "", time: "" });
-  const value = { offset: form.offset, time: parseTime(form.time) }[form.before] ?? "0";
+  const value = { offset: parseCount(form.offset), time: toUTC(form.time) }[form.before] ?? "0";
   const partition = form.partition === "" ? null : Number(form.partition);
   const request = { topic, partition, before: form.before, value };
   const plan = usePoll(JSON.stringify(request), 0, async (signal) =>
-    /^\d+$/.test(value) ? post("topics/plan-trim", request, signal) : [],
+    value ? post("topics/plan-trim", request, signal) : [],
   );
-  const trims = plan.data ?? [];
+  // As on the command line, a partition that rejects the trim does not keep the others from being trimmed.
+  const trims = plan.data?.filter((t) => !t.error && countDeleted(t) > 0n) ?? [];
   async function apply() {
     const offsets = trims.map((t) => ({ topic, partition: t.partition, offset: String(t.before) }));
     await post("topics/trim", { offsets });
@@ -29,12 +60,12 @@ export function TrimRecords({ topic, partitions, close }: { topic: string; parti
       close={close}
       destructive
       confirm={topic}
-      disabled={trims.some((t) => t.error) || !trims.some((t) => countDeleted(t) > 0n)}
+      disabled={trims.length === 0}
       apply={apply}
       command={{
         name: "records trim",
         args: [partition === null ? topic : `${topic}-${partition}`],
-        flags: { before: { offset: form.offset, time: form.time && form.time + "Z" }[form.before] ?? "latest" },
+        flags: { before: form.before === "latest" ? "latest" : value },
       }}
     >
       <div class="fields">
@@ -49,7 +80,7 @@ export function TrimRecords({ topic, partitions, close }: { topic: string; parti
           {...bind("before")}
         />
       </div>
-      {form.before === "offset" && <Field label="Offset" pattern="\d+" required {...bind("offset")} />}
+      {form.before === "offset" && <Field label="Offset" pattern={offsetPattern} required {...bind("offset")} />}
       {form.before === "time" && <Field label="Time (UTC)" type="datetime-local" required {...bind("time")} />}
       <Load resource={plan}>
         {(rows) => (
@@ -68,12 +99,17 @@ export function TrimRecords({ topic, partitions, close }: { topic: string; parti
               },
               rows.some((t) => t.error) && {
                 title: "Error",
-                cell: (t) => <span class="name">{escapeText(t.error ?? "")}</span>,
+                cell: (t) => (
+                  <span class="name">
+                    <Message text={describeRejection(t)} />
+                  </span>
+                ),
               },
             ]}
           />
         )}
       </Load>
+      {plan.data && plan.data.length > 0 && <Summary trims={trims} rejected={plan.data.filter((t) => t.error)} />}
       <p>
         The records are <strong>deleted permanently</strong>, even if a group has not read them.
       </p>
