@@ -151,7 +151,7 @@ func decommission(ctx context.Context, e *env) (values, error) {
 	leaving, began := missingBroker(topics[probe].Partitions[0].Replicas), time.Now()
 	during, err := measureAcksDuring(ctx, addr, probe, func() error {
 		if e.kind == brokers.Jocko {
-			return runJocko(ctx, addr, "broker", "decommission", itoa(int(leaving)), "--shorten-retention")
+			return runJocko(ctx, addr, "broker", "decommission", itoa(int(leaving)), "--shorten-retention", "--yes")
 		}
 		return reassignOff(ctx, adm, topics[e.topic], leaving)
 	})

@@ -125,9 +125,9 @@ func explainDecision(p auth.Principal, op auth.Operation, r auth.Resource, d acl
 	if d.Allowed {
 		verdict = "allowed"
 	}
-	text := fmt.Sprintf("%v on %v %s is %s: %v\n", op, r.Type, r.Name, verdict, d.Reason)
+	text := fmt.Sprintf("%v on %v %s is %s: %v\n", op, r.Type, oneLine(r.Name), verdict, d.Reason)
 	if d.ACL != nil {
-		return text + "  " + d.ACL.String() + "\n"
+		return text + "  " + escapeLine(d.ACL.String()) + "\n"
 	}
 	if d.Allowed {
 		return text

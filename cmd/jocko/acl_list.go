@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -109,11 +108,6 @@ func newACLDelete() *cobra.Command {
 			filters, err := filter.filters()
 			if err != nil {
 				return err
-			}
-			for _, name := range []string{"principal", "host", "operation"} {
-				if flag := cmd.Flag(name); flag.Changed && strings.Trim(flag.Value.String(), "[]") == "" { // as from an unset variable
-					return usagef("--%s is empty: omit it to select every %[1]s", name)
-				}
 			}
 			if filter.principal == "" && filter.resources() == nil && !all {
 				return usagef("give --principal or a resource, or --all to select the ACLs of every principal and resource")

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,9 +35,10 @@ func newApply() *cobra.Command {
 		Use:   "apply FILE",
 		Short: "Create and alter the topics, schemas, users, ACLs and quotas of a file",
 		Long: `Create and alter resources so that the cluster matches a YAML file, and print the changes. The
-command deletes no resource. If a change would delete records, as a shorter retention does, the
-command warns and, on a terminal, prompts. The cluster validates all changes before the first change
-is made. If FILE is -, the command reads standard input.
+command deletes no resource. If a change would delete records, as a shorter retention does, or add
+partitions to a compacted topic that has records, the command prompts. A script then needs --yes. The
+cluster validates all changes before the first change is made. If FILE is -, the command reads
+standard input.
 
   topics:
     - name: orders
@@ -44,6 +46,7 @@ is made. If FILE is -, the command reads standard input.
       replicas: 3
       configs:
         retention.ms: 7d
+  schema_compatibility: backward_transitive
   schemas:
     - subject: orders-value
       file: order.avsc
@@ -105,7 +108,7 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 	}
 	result := applyResult{Result: resultOf(a.consent.dryRun, "applied"), Changes: []declared.Change{}}
 	copies := declared.NewCopies()
-	if len(resources.Topics)+len(resources.Schemas) > 0 {
+	if len(resources.Topics) > 0 || resources.UsesRegistry() {
 		listed, _ := client.ListMirroredTopics(cmd.Context(), adm) // after a failure, rejections reveal the copies
 		maps.Copy(copies.Mirrored, listed)
 	}
@@ -155,7 +158,10 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
 			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
 	}
-	if err := a.consent.confirm(cmd, func(w io.Writer) (string, error) { return describeDeletingChanges(w, changes), nil }); err != nil {
+	describeLoss := func(w io.Writer) (string, error) {
+		return describeRiskyChanges(ctx, adm, w, changes, isInScript(cmd)), nil
+	}
+	if err := a.consent.require(cmd, describeLoss); err != nil {
 		return err
 	}
 	if !a.consent.dryRun {
@@ -168,12 +174,19 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 	return nil
 }
 
-// describeDeletingChanges writes the changes that make topics keep fewer records, and returns the prompt, or "" if there are none.
-func describeDeletingChanges(w io.Writer, changes []declared.Change) (prompt string) {
-	for _, c := range changes {
-		if c.Warning != "" {
-			fmt.Fprintln(w, escapeControls(c.String()))
-			prompt = "Apply the file, and permanently delete those records?"
+// describeRiskyChanges writes the changes that have a warning, and returns the prompt, or "" if there are none. It ignores new
+// partitions of a topic that has no records now and, with skipEmpty, the other changes of such a topic too.
+func describeRiskyChanges(ctx context.Context, adm client.Client, w io.Writer, changes []declared.Change, skipEmpty bool) (prompt string) {
+	risky := slices.DeleteFunc(slices.Clone(changes), func(c declared.Change) bool { return c.Warning == "" })
+	var topics []string
+	for _, c := range risky {
+		topics = append(topics, c.Name)
+	}
+	withRecords := client.TopicsWithRecords(ctx, adm, topics)
+	for _, c := range risky {
+		if slices.Contains(withRecords, c.Name) || !skipEmpty && !c.AddsPartitions() {
+			fmt.Fprintln(w, escapeLine(c.String()))
+			prompt = "Apply the file, and accept these irreversible changes?"
 		}
 	}
 	return prompt
@@ -182,10 +195,10 @@ func describeDeletingChanges(w io.Writer, changes []declared.Change) (prompt str
 func printApplyResult(out io.Writer, r applyResult) error {
 	var text strings.Builder
 	for _, c := range r.Changes {
-		fmt.Fprintln(&text, escapeControls(c.String()))
+		fmt.Fprintln(&text, escapeLine(c.String()))
 	}
 	for _, note := range r.Notes {
-		fmt.Fprintln(&text, "Note:", escapeControls(note))
+		fmt.Fprintln(&text, "Note:", escapeLine(note))
 	}
 	fmt.Fprintln(&text, count(len(r.Changes), "change"), r.Result)
 	_, err := io.WriteString(out, text.String())
@@ -245,6 +258,7 @@ command writes the rest, names what is missing, and exits with 3.`,
 
 // printExport prints a file, and then reports what it lacks.
 func printExport(cmd *cobra.Command, file declared.File, missing error) error {
+	useExactOutput(cmd)
 	if _, err := cmd.OutOrStdout().Write(file.Encode()); err != nil || missing == nil {
 		return err
 	}

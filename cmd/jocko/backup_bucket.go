@@ -30,12 +30,13 @@ no cluster. The command reads the bucket directly, with the credentials in AWS_A
 AWS_SECRET_ACCESS_KEY, in ~/.aws/credentials, or of an IAM role. A file URL must be readable on this
 host.
 
-Without a URL, the command uses your credentials at whichever endpoint the cluster names. Give a URL
-if you do not trust the cluster.`
+Without a URL, the command sends your credentials only to Amazon S3, or to the endpoint in your
+AWS_ENDPOINT_URL. If the cluster names another endpoint, the command fails and prints the URL, which
+you can then give as the argument.`
 
-// smallestTimeMs separates the numbers of checkpoints from times in Unix milliseconds. It is a time in 2001, and no backup has that
+// smallestUnixTime separates the numbers of checkpoints from Unix times. In seconds, it is a time in 2001, and no backup has that
 // many checkpoints.
-const smallestTimeMs = 1_000_000_000_000
+const smallestUnixTime = 1_000_000_000
 
 // checkpointFlags selects a checkpoint of a bucket.
 type checkpointFlags struct {
@@ -50,7 +51,7 @@ func (f *checkpointFlags) add(cmd *cobra.Command) {
 
 func (f *checkpointFlags) parseAt(text string) (err error) {
 	f.atMs = 0
-	if f.number, err = strconv.ParseInt(text, 10, 64); err != nil || f.number >= smallestTimeMs {
+	if f.number, err = strconv.ParseInt(text, 10, 64); err != nil || f.number >= smallestUnixTime {
 		f.number = 0
 		f.atMs, err = parseTime(text, time.Now())
 	}
@@ -112,6 +113,7 @@ func (r *bucketReader) withBucket(cmd *cobra.Command, args []string, use func(bu
 }
 
 // findURL returns the URL in args. If there is none, it returns the cluster's URL and the ID of the cluster's current backup.
+// It fails if the cluster's URL would send the user's credentials to a host that the user has not chosen.
 func (r *bucketReader) findURL(cmd *cobra.Command, args []string) (rawURL, backupID string, err error) {
 	if len(args) > 0 {
 		return args[0], "", nil
@@ -126,6 +128,14 @@ func (r *bucketReader) findURL(cmd *cobra.Command, args []string) (rawURL, backu
 	}
 	if status.URL == "" {
 		return "", "", errors.New("no URL was given, and the cluster has no remote.storage.url")
+	}
+	if err := bucket.CheckForeignURL(status.URL); err != nil {
+		command := cmd.CommandPath() + " " + client.ShellQuote(status.URL)
+		if status.BackupID != "" && cmd.Name() != "list" { // With a URL, the cluster's own backup is no longer the default.
+			command += " --backup " + client.ShellQuote(cmp.Or(r.selected.backup, status.BackupID))
+		}
+		return "", "", fmt.Errorf("your credentials were not sent to the cluster's remote.storage.url, because %w. "+
+			"If you trust that URL, run `%s`", err, command)
 	}
 	return status.URL, status.BackupID, nil
 }

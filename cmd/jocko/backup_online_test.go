@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -176,5 +178,22 @@ func TestVerifyChecksBatches(t *testing.T) {
 		if code != exitError || !strings.Contains(output.String(), want) {
 			t.Errorf("got exit code %d and\n%swant %q", code, &output, want)
 		}
+	}
+}
+
+// TestBucketOfClusterGetsNoCredentials checks that a command does not contact an endpoint that only the cluster has named.
+func TestBucketOfClusterGetsNoCredentials(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	for name, value := range map[string]string{
+		"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_ENDPOINT_URL": "", "AWS_ENDPOINT_URL_S3": "",
+	} {
+		t.Setenv(name, value)
+	}
+	url := "s3://backups/prod?region=r&endpoint=" + server.URL
+	run := newOutputChecker(t, jockotest.Start(t, jockotest.Config("remote.storage.url", url)))
+	for _, command := range []string{"backup list", "backup verify", "backup export"} {
+		run(t.Context(), command, "is neither Amazon S3 nor your AWS_ENDPOINT_URL. If you trust that URL, run `jocko "+command+" '"+regexp.QuoteMeta(url)+"'")
 	}
 }

@@ -88,8 +88,8 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	switch {
 	case len(o.change.Topics) == 0 && !o.all:
 		return usagef("add --topic NAME or --all")
-	case cmd.Flags().Changed("as") && (len(o.change.Topics) != 1 || o.change.NewName == ""):
-		return usagef("--as needs a name, and exactly one --topic")
+	case cmd.Flags().Changed("as") && len(o.change.Topics) != 1:
+		return usagef("--as needs exactly one --topic")
 	case o.cancel:
 		return o.cancelRestore(cmd, format)
 	case len(args) > 0:
@@ -97,7 +97,11 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	}
 	o.change.Action = protocol.BackupRestore
 	o.change.BackupId, o.change.Checkpoint, o.change.AtMs = o.selected.backup, o.selected.number, o.selected.atMs
-	if err := o.confirmation.confirm(cmd, func(w io.Writer) (string, error) { return o.describeRisks(cmd, w) }); err != nil {
+	obtainConsent := o.confirmation.confirm
+	if o.change.Replace || o.change.IgnoreSpace {
+		obtainConsent = o.confirmation.require
+	}
+	if err := obtainConsent(cmd, func(w io.Writer) (string, error) { return o.describeRisks(cmd, w) }); err != nil {
 		return err
 	}
 	r, err := o.send(cmd, o.confirmation.dryRun)
@@ -138,7 +142,7 @@ func (o *backupRestore) describeRisks(cmd *cobra.Command, w io.Writer) (string, 
 	if slices.ContainsFunc(plan.Topics, func(t client.RestoredTopic) bool { return t.ReplacedID != "" }) {
 		risks = append(risks, "the existing topic is deleted")
 	}
-	if len(plan.RunningGroups) > 0 {
+	if len(plan.RunningGroups) > 0 && !isInScript(cmd) {
 		risks = append(risks, "running consumers may skip records")
 	}
 	if o.change.IgnoreSpace {
@@ -381,7 +385,7 @@ func (r *restoreResult) reportOutcome(w io.Writer) error {
 	incomplete := listFailure("the restore is incomplete", slices.Concat(lost, r.listInexact()))
 	err := listFailure("the restore has failed", failed)
 	if err != nil {
-		err = fmt.Errorf("%w\n%s", err, failedRestoreAdvice)
+		err = errors.Join(err, client.LinesError(strings.Split(failedRestoreAdvice, "\n")...))
 	}
 	if err = errors.Join(err, listFailure("topics were canceled or deleted during the restore", gone)); err != nil {
 		return errors.Join(err, incomplete)

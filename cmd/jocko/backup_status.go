@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -114,7 +113,7 @@ func listFailure(summary string, causes []string) error {
 	}
 	var text strings.Builder
 	printPhrases(&text, summary, causes)
-	return errors.New(strings.TrimSpace(text.String()))
+	return client.LinesError(strings.Split(strings.TrimSpace(text.String()), "\n")...)
 }
 
 func newBackupCheckpoint() *cobra.Command {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -118,16 +117,16 @@ func printCause(w io.Writer, c *health.Cause) {
 	if c.Status == health.Healthy {
 		label = "notice"
 	}
-	fmt.Fprintf(w, "\n%s: %s\n", label, c.Summary)
+	fmt.Fprintf(w, "\n%s: %s\n", label, escapeLine(c.Summary))
 	subjects := c.Subjects[:min(len(c.Subjects), maxPrintedSubjects)]
 	for _, s := range subjects {
-		fmt.Fprintf(w, "  %s\n", s)
+		fmt.Fprintf(w, "  %s\n", escapeLine(fmt.Sprint(s)))
 	}
 	if more := c.Faults - len(subjects); more > 0 {
 		fmt.Fprintf(w, "  and %d more\n", more)
 	}
 	for _, s := range c.Symptoms {
-		fmt.Fprintf(w, "  effect: %s\n", s)
+		fmt.Fprintf(w, "  effect: %s\n", escapeLine(fmt.Sprint(s)))
 	}
 }
 
@@ -153,7 +152,7 @@ func problemsError(heading string, problems []string) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s:\n  %s", heading, strings.Join(problems, "\n  "))
+	return client.ListError(heading, problems...)
 }
 
 // retryUntil repeats check until it finds no problems or wait has passed, and returns the last error. It also retries

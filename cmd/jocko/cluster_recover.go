@@ -33,7 +33,7 @@ See the cluster operations guide for the steps before and after recovery.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir := metadataDir(vfs.OS(), args)
 			consent.dryRun = !execute
-			if err := consent.confirm(cmd, func(w io.Writer) (string, error) { return describeQuorumRecovery(w, dir) }); err != nil {
+			if err := consent.require(cmd, func(w io.Writer) (string, error) { return describeQuorumRecovery(w, dir) }); err != nil {
 				return err
 			}
 			found, err := node.Recover(vfs.OS(), dir, execute)

@@ -33,7 +33,7 @@ under-replicated, and loses any records that exist only on this node.`,
 			}
 			describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
 				plan, err := client.PlanNodeRemoval(ctx, adm, id, force)
-				if err != nil {
+				if err != nil || plan.Lost == 0 && isInScript(cmd) {
 					return "", err
 				}
 				fmt.Fprintf(w, "The removal leaves %s under-replicated, and %d without a complete copy.\n",
@@ -41,7 +41,7 @@ under-replicated, and loses any records that exist only on this node.`,
 				return fmt.Sprintf("Remove node %d, and lose the records that exist only on it?", id), nil
 			}
 			if force {
-				if err := consent.confirmOnCluster(cmd, &conn, describeLoss); err != nil {
+				if err := consent.requireOnCluster(cmd, &conn, describeLoss); err != nil {
 					return err
 				}
 			}

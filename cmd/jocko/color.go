@@ -80,12 +80,12 @@ const (
 	styleWarning style = "33" // yellow
 )
 
-// paint returns text in a style if w displays colors, and otherwise unchanged.
+// paint returns text in a style if w displays colors, and otherwise unchanged. The result must reach a textWriter.
 func paint(w io.Writer, s style, text string) string {
 	if _, hasColor := w.(colorWriter); !hasColor || s == stylePlain {
 		return text
 	}
-	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"
+	return controlSequence + string(s) + "m" + text + controlSequence + "0m"
 }
 
 // stateStyles holds the styles of the states and results that commands print, in lower case. Others are plain.

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io"
+	"regexp"
 	"strings"
 	"time"
 
@@ -38,7 +40,11 @@ func (c *connection) topicNames(ctx context.Context) []string {
 	return names
 }
 
-// filterByPrefix returns the names that start with prefix and are not in given.
+// plainWord matches the names that bash, zsh, fish and PowerShell all read as themselves, and that are not flags.
+var plainWord = regexp.MustCompile(`^[\pL\pN_./:][\pL\pM\pN_./:=,@+-]*$`)
+
+// filterByPrefix returns the names that start with prefix and are not in given. It omits a name that would need quotes: bash
+// inserts a completion as it is, and Cobra's script evaluates the command line at the next Tab.
 func filterByPrefix(prefix string, given, names []string) []string {
 	seen := make(map[string]bool, len(given))
 	for _, g := range given {
@@ -46,7 +52,7 @@ func filterByPrefix(prefix string, given, names []string) []string {
 	}
 	var found []string
 	for _, name := range names {
-		if strings.HasPrefix(name, prefix) && !seen[name] {
+		if strings.HasPrefix(name, prefix) && !seen[name] && plainWord.MatchString(name) {
 			found = append(found, name)
 		}
 	}
@@ -59,4 +65,16 @@ func completeValues(cmd *cobra.Command, flag string, values ...string) {
 		cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic("BUG: " + err.Error())
 	}
+}
+
+// printFishCompletion replaces the RunE of Cobra's `completion fish`. Cobra's script removes the quotes from the earlier words of
+// the command line and then evaluates them, which would run a name that the user has quoted correctly.
+func printFishCompletion(cmd *cobra.Command, _ []string) error {
+	omitDescriptions, _ := cmd.Flags().GetBool("no-descriptions") // Cobra has declared the flag
+	var script strings.Builder
+	if err := cmd.Root().GenFishCompletion(&script, !omitDescriptions); err != nil {
+		return err
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), strings.Replace(script.String(), "(commandline -opc)", "(string escape -- (commandline -opc))", 1))
+	return err
 }

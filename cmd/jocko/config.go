@@ -118,18 +118,20 @@ func changeConfigs(
 		return nil
 	}
 	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
-		if err := send(ctx, adm, true); err != nil || !warnOfDeletions(ctx, adm, w, r, changes) {
+		if err := send(ctx, adm, true); err != nil || !warnOfDeletions(ctx, adm, w, r, changes, isInScript(cmd)) {
 			return "", err
 		}
 		return deletingChangePrompt, nil
 	}
-	if err := consent.confirmOnCluster(cmd, conn, describeLoss); err != nil {
-		return err
+	if client.AffectsRetention(changes) {
+		if err := consent.requireOnCluster(cmd, conn, describeLoss); err != nil {
+			return err
+		}
 	}
 	alter := func(ctx context.Context, adm client.Client) (configResult, error) {
-		// A script sees no prompt. It still gets the warning about the backup, because there is a day in which to undo the change.
+		// --yes skips the prompt. The user still gets the warning about the backup, because there is a day in which to undo the change.
 		var inBackup string
-		if r.Kind == kmsg.ConfigResourceTypeBroker && !consent.dryRun && !consent.willPrompt(cmd) && slices.ContainsFunc(changes, isBackupRetention) {
+		if r.Kind == kmsg.ConfigResourceTypeBroker && consent.yes && !consent.dryRun && slices.ContainsFunc(changes, isBackupRetention) {
 			_, inBackup = client.PredictDefaultDeletions(ctx, adm, r.Name, changes)
 		}
 		if err := send(ctx, adm, consent.dryRun); err != nil {
@@ -142,48 +144,24 @@ func changeConfigs(
 			warnOfUnknownBrokerKeys(cmd.ErrOrStderr(), changes)
 		}
 		if consent.dryRun {
-			warnOfDeletions(ctx, adm, cmd.ErrOrStderr(), r, changes)
+			warnOfDeletions(ctx, adm, cmd.ErrOrStderr(), r, changes, false)
 		}
 		return newConfigResult(r, changes, consent.dryRun), nil
 	}
 	return query(cmd, conn, format, alter, func(out io.Writer, result configResult) error {
-		_, err := fmt.Fprintf(out, "%s %s\n", r, describeResult(result.Result, "altered"))
+		_, err := fmt.Fprintf(out, "%s %s\n", escapeLine(r.String()), describeResult(result.Result, "altered"))
 		return err
 	})
 }
 
 func isBackupRetention(c client.ConfigChange) bool { return c.Key == config.BackupRetentionMs.Name }
 
-// deletingChangePrompt follows the warnings about a change of configs that makes topics keep fewer records.
-const deletingChangePrompt = "Make this change, and permanently delete those records?"
-
-// warnOfDeletions writes warnings if the changes of a resource would make topics or the backup keep fewer records, and reports
-// whether it did.
-func warnOfDeletions(ctx context.Context, adm client.Client, w io.Writer, r client.ConfigResource, changes []client.ConfigChange,
-) (hasWarned bool) {
-	warn := func(scope, warning string) {
-		if warning != "" {
-			fmt.Fprintf(w, "Warning: in %s, %s\n", scope, warning)
-			hasWarned = true
-		}
-	}
-	switch r.Kind {
-	case kmsg.ConfigResourceTypeTopic:
-		warn("topic "+r.Name, client.PredictDeletions(ctx, adm, map[string][]client.ConfigChange{r.Name: changes})[r.Name])
-	case kmsg.ConfigResourceTypeBroker:
-		inTopics, inBackup := client.PredictDefaultDeletions(ctx, adm, r.Name, changes)
-		warn("the topics that use this default", inTopics)
-		warn("the online backup", inBackup)
-	}
-	return hasWarned
-}
-
 // warnOfUnknownBrokerKeys writes a warning for each broker config that is being set and that Jocko does not know. Brokers accept
 // any key, as in Kafka, where a plugin may read it. A mistyped key would therefore be stored silently, and have no effect.
 func warnOfUnknownBrokerKeys(w io.Writer, changes []client.ConfigChange) {
 	for _, c := range changes {
 		if advice := config.ExplainUnknownBrokerKey(c.Key); advice != "" && c.Op != kmsg.IncrementalAlterConfigOpDelete {
-			fmt.Fprintf(w, "Warning: %s has no effect on a Jocko broker. %s\n", escapeControls(c.Key), advice)
+			fmt.Fprintf(w, "Warning: %s has no effect on a Jocko broker. %s\n", oneLine(c.Key), advice)
 		}
 	}
 }

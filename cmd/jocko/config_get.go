@@ -33,6 +33,7 @@ The type cluster has only the defaults that are set for all brokers; for the oth
 			if len(keys) != 1 {
 				return usagef("want one KEY; for several, use jocko config describe")
 			}
+			useExactOutput(cmd)
 			get := func(ctx context.Context, adm client.Client) (client.ConfigEntry, error) {
 				return getConfig(ctx, adm, r, keys[0])
 			}

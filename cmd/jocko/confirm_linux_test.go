@@ -68,6 +68,8 @@ type destructiveCase struct {
 	probePattern string
 	// harmless are arguments with which the command loses nothing, and must not prompt.
 	harmless string
+	// needsYes is set if the command must fail in a script.
+	needsYes bool
 }
 
 const (
@@ -87,10 +89,26 @@ var destructiveCases = []destructiveCase{
 	{command: "records trim", args: "orders --before latest", loss: `orders-0 +0 to 1 +2\n`, harmless: "orders --before 0"},
 	{command: "txn abort", args: "hanging-0 --start-offset 0", loss: `producer \d+ has written to hanging-0`},
 	{command: "txn force-terminate", args: "open", loss: `partitions +hanging`, probe: "txn describe open", probePattern: `epoch \d+`},
-	{command: "config set", args: "topic orders retention.ms=1h", loss: `older than 1 hour`, harmless: "topic orders retention.ms=30d"},
-	{command: "config unset", args: "topic compacted cleanup.policy", loss: `older than 7 days`, harmless: "topic orders max.message.bytes"},
-	{command: "topic alter", args: "orders -c retention.bytes=1GB", loss: `beyond 1(.0)? GB`, harmless: "orders -p 3 -c segment.ms=1d"},
-	{command: "apply", args: "shorter.yaml", loss: `topic small: .*older than 2 hours`, harmless: "longer.yaml"},
+	{
+		command: "config set", args: "topic kept retention.ms=1h", loss: `older than 1 hour`, needsYes: true,
+		harmless: "topic kept retention.ms=30d",
+	},
+	{command: "config set", args: "topic small retention.ms=1d", loss: `older than 1 day`},
+	{
+		command: "config set", args: "cluster log.retention.bytes=2GB", loss: `this default, .* beyond 2(.0)? GB`, needsYes: true,
+		harmless: "cluster log.retention.ms=30d",
+	},
+	{
+		command: "topic alter", args: "compacted -p 2", loss: `compacted and has records. With 2 partitions instead of 1`, needsYes: true,
+		probe: "partition list compacted", harmless: "vacant -p 2",
+	},
+	{command: "apply", args: "wider.yaml", loss: `is compacted. With 3 partitions instead of 2`, needsYes: true},
+	{
+		command: "config unset", args: "topic compacted cleanup.policy", loss: `older than 30 days`, needsYes: true,
+		harmless: "topic orders max.message.bytes",
+	},
+	{command: "topic alter", args: "kept -c retention.bytes=1GB", loss: `beyond 1(.0)? GB`, needsYes: true, harmless: "kept -p 3 -c segment.ms=1d"},
+	{command: "apply", args: "shorter.yaml", loss: `topic kept: .*older than 2 hours`, needsYes: true, harmless: "longer.yaml"},
 	{command: "topic delete", args: "small", loss: `small +0 B`, harmless: "none --if-exists"},
 	{
 		command: "mirror create", args: "back --from $SOURCE --include adopted --adopt", loss: `read-only:\n  - adopted\n`,
@@ -100,7 +118,7 @@ var destructiveCases = []destructiveCase{
 		command: "mirror alter", args: "new --include readopted --adopt", loss: `read-only:\n  - readopted\n`,
 		probe: "produce readopted input --dry-run", harmless: "new --rate-limit 1MB",
 	},
-	{command: "mirror promote", args: "back --force", loss: `- adopted\n`, probe: "produce adopted input --dry-run"},
+	{command: "mirror promote", args: "back --force", loss: `- adopted\n`, probe: "produce adopted input --dry-run", needsYes: true},
 	{command: "mirror delete", args: "old --delete-topics", loss: `- mirrored\n`, harmless: "back"},
 	{command: "schema delete", args: "orders-value --permanent", loss: `orders-value`, harmless: "carts-value"},
 	{command: "acl delete", args: "--principal carol", loss: `User:carol`, harmless: "--principal none"},
@@ -114,24 +132,24 @@ var destructiveCases = []destructiveCase{
 	{command: "backup accept-loss", args: "tiered", loss: `tiered-0: offsets 0 to 0\n`},
 	{command: "backup restore", args: "--topic partial --cancel", loss: `- partial\n`},
 	{
-		command: "backup restore", args: "--topic orders --as copy --ignore-space --detach", loss: `copy \(from orders\)`,
+		command: "backup restore", args: "--topic orders --as copy --ignore-space --detach", loss: `copy \(from orders\)`, needsYes: true,
 		probe: "backup status", probePattern: `(?m)^copy`, harmless: "--topic orders --as second --detach",
 	},
 	{
-		command: "config set", args: "cluster backup.retention.ms=2d", loss: `checkpoints older than 2 days`,
+		command: "config set", args: "cluster backup.retention.ms=2d", loss: `checkpoints older than 2 days`, needsYes: true,
 		probe: "backup status", probePattern: `was lowered`, // The warning appears with the next round, and the next case needs it.
 		harmless: "cluster backup.interval.ms=10m",
 	},
 	{command: "backup expire", loss: `older than backup.retention.ms`, probe: "backup status", probePattern: `was lowered`},
 	{
-		command: "backup restore", args: "--topic orders --as replaced --replace --detach", loss: `is backed up and then deleted`,
+		command: "backup restore", args: "--topic orders --as replaced --replace --detach", loss: `is backed up and then deleted`, needsYes: true,
 		probe: "topic list --json", probePattern: `"topic": "replaced",\s+"id": .*`,
 	},
 	{command: "backup reset", loss: `never write to the current backup again`, probe: "backup status", probePattern: `Backup: .*`},
 	{command: "cluster upgrade", loss: `share.version +0 +\d`, probe: dumpSingleBroker, probePattern: `FeatureLevelRecord`},
 
-	{onCluster: true, command: "partition elect", args: "behind --unclean", loss: `behind-0 +brokers`, harmless: "moved"},
-	{onCluster: true, command: "partition recover", args: "stale --force", loss: `stale-0 has no leader`},
+	{onCluster: true, command: "partition elect", args: "behind --unclean", loss: `behind-0 +brokers`, harmless: "moved", needsYes: true},
+	{onCluster: true, command: "partition recover", args: "stale --force", loss: `stale-0 has no leader`, needsYes: true},
 	{onCluster: true, command: "quarantine remove", args: "unknown-0 --broker 2 --force", loss: `unknown-0`},
 	{onCluster: true, command: "cluster remove", args: "3 --force", loss: `leaves \d+ partitions? under-replicated`},
 	{
@@ -150,8 +168,8 @@ var destructiveCases = []destructiveCase{
 		onCluster: true, command: "broker decommission", args: "4 --shorten-retention --detach", loss: `oldest records`,
 		probe: dumpCluster, probePattern: `BrokerIntentRecord`,
 	},
-	{onCluster: true, command: "cluster recover", args: "$NODES/broker-3", execute: "--execute", loss: `ends at term \d+, entry \d+`},
-	{onCluster: true, command: "quarantine metadata", args: "--data $NODES/broker-3 --force", loss: `broker-3/__raft`},
+	{onCluster: true, command: "cluster recover", args: "$NODES/broker-3", execute: "--execute", loss: `ends at term \d+, entry \d+`, needsYes: true},
+	{onCluster: true, command: "quarantine metadata", args: "--data $NODES/broker-3 --force", loss: `broker-3/__raft`, needsYes: true},
 }
 
 // TestDestructiveCommandsConfirm checks the rule of confirmationHelp for every command that can lose something.
@@ -167,13 +185,15 @@ func TestDestructiveCommandsConfirm(t *testing.T) {
 			}
 			before := f.probe(c)
 			f.expectNoPrompt(f.runOnTerminal("y", c.command, "--dry-run", c.args))
-			declined := f.runOnTerminal("n", c.command, c.execute, c.args)
-			shown, _, hasPrompted := strings.Cut(declined.stdout, promptSuffix)
-			if !hasPrompted || declined.code != exitError || !regexp.MustCompile(c.loss).MatchString(shown) {
-				t.Errorf("want %q, a prompt and a failure: %v", c.loss, declined)
+			for _, redirected := range [][]stream{nil, {stdout}, {stderr}, {stdout, stderr}} {
+				declined := f.runRedirected(redirected, "n", c.command, c.execute, c.args)
+				shown, _, hasPrompted := strings.Cut(declined.stdout, promptSuffix)
+				if !hasPrompted || declined.code != exitError || !regexp.MustCompile(c.loss).MatchString(shown) {
+					t.Errorf("with %v redirected, want %q and a prompt on the terminal, and a failure: %v", redirected, c.loss, declined)
+				}
 			}
 			if after := f.probe(c); after != before {
-				t.Errorf("%s changed\n%s\nto\n%s", declined.line, before, after)
+				t.Errorf("%s %s changed\n%s\nto\n%s", c.command, c.args, before, after)
 			}
 			f.expectChange(c, before, f.runOnTerminal("y", c.command, c.execute, c.args))
 		}
@@ -186,13 +206,25 @@ func TestDestructiveCommandsConfirm(t *testing.T) {
 		})
 	})
 
-	t.Run("a redirection does not prompt", func(t *testing.T) {
+	t.Run("a script needs --yes to discard records", func(t *testing.T) {
 		f := newConfirmationFixture(t)
-		redirections := [][]stream{{stdin, stdout, stderr}, {stdin}, {stdout}, {stderr}}
+		redirections := [][]stream{{stdin, stdout, stderr}, {stdin}}
 		runs := 0
 		f.runAllWithoutPrompt(func(c destructiveCase) commandResult {
 			runs++
-			return f.runRedirected(redirections[runs%len(redirections)], "n", c.command, c.execute, c.args)
+			redirected := redirections[runs%len(redirections)]
+			if !c.needsYes {
+				return f.runRedirected(redirected, "n", c.command, c.execute, c.args)
+			}
+			before := f.probe(c)
+			r := f.runRedirected(redirected, "y", c.command, c.execute, c.args)
+			if r.code != exitError || !strings.Contains(r.stdout, "add --yes") || !regexp.MustCompile(c.loss).MatchString(r.stdout) {
+				t.Errorf("want %q, and a failure that names --yes: %v", c.loss, r)
+			}
+			if after := f.probe(c); after != before {
+				t.Errorf("%s changed\n%s\nto\n%s", r.line, before, after)
+			}
+			return f.runRedirected(redirected, "n", c.command, "--yes", c.execute, c.args)
 		})
 	})
 }
@@ -236,8 +268,10 @@ func newConfirmationFixture(t *testing.T) *confirmationFixture {
 }
 
 func (f *confirmationFixture) prepareSingleBroker() {
-	f.check(os.WriteFile("longer.yaml", []byte("topics: [{name: small, configs: {retention.ms: 30d}}]"), 0o600))
-	f.check(os.WriteFile("shorter.yaml", []byte("topics: [{name: small, configs: {retention.ms: 2h}}]"), 0o600))
+	f.check(os.WriteFile("longer.yaml", []byte("topics: [{name: kept, configs: {retention.ms: 30d}}]"), 0o600))
+	f.check(os.WriteFile("shorter.yaml", []byte("topics: [{name: kept, configs: {retention.ms: 2h}}]"), 0o600))
+	f.check(os.WriteFile("wider.yaml", []byte("topics: [{name: compacted, partitions: 3}]"), 0o600))
+	f.mustRun("topic create kept", "produce kept input", "produce compacted input --key k", "topic create vacant -c cleanup.policy=compact")
 	adoptable := []string{"topic create adopted readopted", "produce adopted input", "produce readopted input"}
 	for _, line := range adoptable {
 		if r := f.run("", line, "-b $SOURCE"); r.code != exitOK {
@@ -371,13 +405,19 @@ const (
 	stderr
 )
 
-// runOnTerminal runs a command on a terminal on which the user has typed reply. The result has all output in stdout.
+// runOnTerminal runs a command on a terminal on which the user has typed reply. The result has all output in stdout,
+// starting with that on the terminal.
 func (f *confirmationFixture) runOnTerminal(reply string, words ...string) commandResult {
 	return f.runRedirected(nil, reply, words...)
 }
 
 // runRedirected is like runOnTerminal, except that some streams are not the terminal.
 func (f *confirmationFixture) runRedirected(redirected []stream, reply string, words ...string) commandResult {
+	return f.runArgs(redirected, reply, strings.Fields(os.ExpandEnv(strings.Join(words, " "))))
+}
+
+// runArgs is like runRedirected for arguments that are already split.
+func (f *confirmationFixture) runArgs(redirected []stream, reply string, args []string) commandResult {
 	f.t.Setenv(commandConfigEnv, f.user)
 	keyboardAndScreen, terminal := f.openTerminal()
 	defer keyboardAndScreen.Close()
@@ -400,9 +440,12 @@ func (f *confirmationFixture) runRedirected(redirected []stream, reply string, w
 	if slices.Contains(redirected, stderr) {
 		errOut = &errFile
 	}
-	line := os.ExpandEnv(strings.Join(words, " "))
-	code := run(strings.Fields(line), in, out, errOut)
+	line := strings.Join(args, " ")
+	code := run(args, in, out, errOut)
 	f.check(terminal.Close())
+	if redirectedOutput := outFile.String() + errFile.String(); strings.Contains(redirectedOutput, promptSuffix) {
+		f.t.Errorf("%s wrote its prompt to a file: %s", line, redirectedOutput)
+	}
 	return commandResult{line: line, stdout: <-screen + outFile.String() + errFile.String(), code: code}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 const (
@@ -43,8 +44,9 @@ func newConnectionHelp() *cobra.Command {
 ` + flags.FlagUsages() + `
 --command-config (or $` + commandConfigEnv + `) reads Kafka's client properties from a file, with
 the names of the Java client or of librdkafka: bootstrap.servers, client.id, security.protocol,
-ssl.*, sasl.* and config.providers. --profile (or $` + profileEnv + `) reads the same from a saved
-profile; see jocko profile. Without either, the current profile applies.
+ssl.*, sasl.*, config.providers and, for reading records, isolation.level. --profile (or
+$` + profileEnv + `) reads the same from a saved profile; see jocko profile. Without either, the
+current profile applies.
 
 -X key=value overrides one of these properties, as in kcat. It also accepts rpk's brokers, user,
 pass, tls.enabled, tls.ca, tls.cert and tls.key, and rejects a property that has no effect. Other
@@ -122,6 +124,11 @@ func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err err
 	overrides, err := clientconfig.ParseOverrides(c.security.overrides)
 	if err != nil {
 		return nil, false, usagef("-X: %w", err)
+	}
+	for _, name := range []string{clientconfig.BootstrapServers, registryURL} { // an empty address would select the saved one
+		if overrides.Has(name) && overrides.Get(name) == "" {
+			return nil, false, usagef("-X: %s is empty, as from an unset variable", name)
+		}
 	}
 	path, profile, explicit := c.security.selectSource()
 	c.profile = profile
@@ -282,9 +289,9 @@ func readPasswordFile(path string, stdin io.Reader) (string, error) {
 	var text []byte
 	var err error
 	if path == "-" && stdin != nil {
-		text, err = io.ReadAll(stdin)
+		text, err = textfile.Decode(io.ReadAll(stdin))
 	} else {
-		text, err = os.ReadFile(path)
+		text, err = textfile.Read(path)
 	}
 	password := strings.TrimRight(string(text), "\r\n")
 	if err == nil && password == "" {

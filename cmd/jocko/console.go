@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/hostcheck"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/console"
@@ -43,10 +45,13 @@ func newConsole() *cobra.Command {
 		Long: `Serve the web console for any Kafka cluster until interrupted. A Jocko broker already serves it on
 its admin port.
 
-By default, everyone who can reach --listen acts with this command's credentials. With --login,
-each user logs in with their own SASL credentials, and only the TLS settings are shared. An address
-other than loopback requires --login or --no-login and, if the cluster uses TLS, --listen-cert or
---behind-proxy.`,
+By default, the printed URL contains a random token, and a user with the token acts with this
+command's credentials. With --login, each user logs in with their own SASL credentials instead, and
+only the TLS settings are shared. With --no-login, everyone who can reach --listen acts with this
+command's credentials.
+
+An address other than loopback requires --login or --no-login and, if the cluster uses TLS,
+--listen-cert or --behind-proxy.`,
 		Example: `  jocko console --bootstrap kafka-1:9092
   jocko console --profile production --read-only
   jocko console --bootstrap kafka-1:9093 --tls-ca ca.pem --login --listen :8090 --listen-cert console.pem`,
@@ -60,7 +65,7 @@ other than loopback requires --login or --no-login and, if the cluster uses TLS,
 	f.StringSliceVar(&c.hosts, "allowed-hosts", nil, "host `names` that browsers may use, besides localhost and IP addresses")
 	f.BoolVar(&c.readOnly, "read-only", false, "reject every change")
 	f.BoolVar(&c.login, "login", false, "require users to log in with SASL")
-	f.BoolVar(&c.noLogin, "no-login", false, "serve other hosts without login")
+	f.BoolVar(&c.noLogin, "no-login", false, "require neither a login nor a token, also from other hosts")
 	f.BoolVar(&c.behindProxy, "behind-proxy", false, "serve other hosts without TLS, because a proxy terminates it")
 	cmd.MarkFlagsMutuallyExclusive("login", "no-login")
 	f.StringVar(&c.oidc.Issuer, "oidc-issuer", "", "with --login, offer single sign-on at the OpenID Connect provider `URL`")
@@ -98,7 +103,7 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 	defer handler.Close()
 	scheme, serve := "http", ops.Options{
 		Addr: c.listen, AddrName: "--listen", Listen: net.Listen, Ready: func() error { return nil }, Log: opt.Log,
-		Mount: mountConsole(handler),
+		Mount: mountConsole(handler), Hosts: hostcheck.Rule{Hosts: opt.Hosts, Setting: opt.HostsSetting},
 	}
 	if c.cert != "" {
 		files := config.Map{config.SSLKeystoreLocation.Name: c.cert, config.SSLKeyLocation.Name: c.key}
@@ -113,7 +118,7 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 		return errors.New(err.Error()) // unwrapped, it would be described as a failed connection to a broker
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "The console for %s is at %s\n", strings.Join(opt.Seeds(), ", "),
-		console.URL(scheme, server.Addr().String()))
+		console.URLWithToken(console.URL(scheme, server.Addr().String()), opt.Token))
 	return server.Run(cmd.Context())
 }
 
@@ -138,7 +143,8 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 		Version: buildVersion().Version, Log: newServerLog(cmd.ErrOrStderr(), false, new(slog.LevelVar)),
 		BehindProxy: c.behindProxy,
 	}
-	if !c.login && !c.noLogin { // a proxy on this host would give other hosts this command's access
+	if !c.login && !c.noLogin { // other accounts on this host can reach loopback, and so can other hosts through a proxy
+		opt.Token = rand.Text()
 		opt.RejectProxied = "The console has no login, so it rejects requests from a proxy. Start it with --login or --no-login."
 	}
 	if c.login {
@@ -159,6 +165,11 @@ func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err e
 	if err != nil {
 		return opt, err
 	}
+	committed, err := clientconfig.ReadsCommitted(c.conn.properties)
+	if err != nil {
+		return opt, err
+	}
+	opt.ReadUncommitted = !committed
 	opt.TLS = protocol.UsesTLS()
 	if protocol.UsesSASL() {
 		opt.ClientMechanism = clientconfig.MechanismName(c.conn.properties)

@@ -32,6 +32,11 @@ the command waits for more records until it is interrupted.
 --offset sets the start position in each partition and --until the end: --offset 100 --until 200
 prints records 100 to 199, and --offset 2h --until 1h prints one hour of records.
 
+Records of aborted transactions are skipped, and each partition is read only up to its first open
+transaction. With --exit, the command waits up to a second for such a transaction to end, and
+otherwise stops there with a warning. --uncommitted, or the client property
+isolation.level=read_uncommitted, prints the records of open and aborted transactions too.
+
 With --group, the command joins the group, consumes its assignment, and commits the offsets of
 printed records every five seconds, when partitions are revoked, and on exit. --offset then
 applies only to partitions without a committed offset. With --exit or --until, the command exits
@@ -41,7 +46,8 @@ indefinitely. Other consumers give up after 30 seconds.
 
 With --share-group, the command acquires records from a share group and accepts each one after
 printing it. The group's configs decide where it starts and whether it reads uncommitted records;
-by default a new group receives only records produced after it first fetches.
+by default a new group receives only records produced after it first fetches. The command warns if
+it receives a transaction's record and the group's share.isolation.level is not read_committed.
 
 Keys and values in Confluent's wire format (Avro, Protobuf or JSON Schema) are printed as JSON if the
 cluster has a schema registry, or if --schema-registry names one. Data that fails to decode is printed
@@ -51,9 +57,10 @@ unchanged, with a warning, and the exit status is 1. --raw and --schema-registry
 Integer and Long serializers), msgpack or cbor. auto tries the registry and then guesses, as the
 web console does. none prints the data unchanged.
 
---format json prints one object per line, and is lossless for data that it does not decode: what is
-not UTF-8 is base64-encoded, as in key_base64. Other formats do not escape bytes, so a record may
-contain a delimiter, a comma or the null text. Any other --format value is a template:
+--format json prints one object per line, from which jocko produce --format json restores the same
+bytes. What is not UTF-8 is base64-encoded, as in key_base64, and decoded data is followed by its
+bytes, as in value_original. Other formats do not escape bytes, so a record may contain a
+delimiter, a comma or the null text. Any other --format value is a template:
 ` + records.FormatHelp
 
 // printBytes is the size of the output buffer.
@@ -77,7 +84,7 @@ type consume struct {
 	exit         bool
 	count        int64
 	raw          bool
-	committed    bool
+	isolation    isolationFlags
 	maxWait      time.Duration
 	group        groupFlags
 	shareGroup   string
@@ -126,8 +133,7 @@ func newConsume() *cobra.Command {
 	f.StringVar(&c.keyFormat, "key-format", string(serde.Schema), "how to decode keys: "+serde.FormatNames)
 	f.StringVar(&c.valueFormat, "value-format", string(serde.Schema), "how to decode values: "+serde.FormatNames)
 	f.BoolVar(&c.raw, "raw", false, "print values without delimiters")
-	f.BoolVar(&c.committed, "committed", false,
-		"skip records of open and aborted transactions (read_committed)")
+	c.isolation.addFlags(cmd)
 	f.DurationVar(&c.maxWait, "max-wait", defaultMaxWait,
 		"maximum time a broker waits for records before responding to a fetch")
 	addJSONFlag(cmd, &c.format)
@@ -151,11 +157,13 @@ func newConsume() *cobra.Command {
 	c.conn.addFlags(cmd)
 	c.registry.register(cmd)
 	cmd.MarkFlagsMutuallyExclusive("raw", "schema-registry")
+	allowEmptyFlags(cmd, "prints nothing", "delimiter", "null")
+	allowEmptyFlags(cmd, "turns decoding off", "schema-registry")
 	return cmd
 }
 
-// formatter returns the record formatter selected by the flags.
-func (c *consume) formatter() (records.Formatter, error) {
+// formatter returns the record formatter selected by the flags, for the output out.
+func (c *consume) formatter(out io.Writer) (records.Formatter, error) {
 	null := []byte(c.null)
 	switch {
 	case c.format == "json":
@@ -165,7 +173,7 @@ func (c *consume) formatter() (records.Formatter, error) {
 			return nil, fmt.Errorf("--format %s: want json or a template: %s", c.format,
 				records.FormatHelp)
 		}
-		f, err := records.NewTemplate(c.format, null)
+		f, err := records.NewTemplate(keepOwnControls(out, c.format), null)
 		if err != nil {
 			return nil, fmt.Errorf("--format: %w", err)
 		}
@@ -173,11 +181,11 @@ func (c *consume) formatter() (records.Formatter, error) {
 	case c.raw:
 		return records.NewDelimited("", "", null), nil
 	}
-	delimiter, err := records.Unescape(c.delimiter)
+	delimiter, err := records.Unescape(keepOwnControls(out, c.delimiter))
 	if err != nil {
 		return nil, fmt.Errorf("--delimiter: %w", err)
 	}
-	keyDelimiter, err := records.Unescape(c.keyDelimiter)
+	keyDelimiter, err := records.Unescape(keepOwnControls(out, c.keyDelimiter))
 	if err != nil {
 		return nil, fmt.Errorf("--key-delimiter: %w", err)
 	}
@@ -185,7 +193,8 @@ func (c *consume) formatter() (records.Formatter, error) {
 }
 
 func (c *consume) run(cmd *cobra.Command, args []string) error {
-	format, err := c.formatter()
+	useExactOutput(cmd)
+	format, err := c.formatter(cmd.OutOrStdout())
 	if err != nil {
 		return &usageError{err}
 	}
@@ -198,7 +207,7 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	f := decodingFormatter{deserializer: d, next: format, stderr: cmd.ErrOrStderr()}
+	f := decodingFormatter{deserializer: d, next: format, stderr: cmd.ErrOrStderr(), isMember: c.group.ID+c.shareGroup != ""}
 	if err := c.runConsumer(cmd, args, f.format); err != nil {
 		return err
 	}
@@ -213,6 +222,7 @@ func (c *consume) deserializer(ctx context.Context, cluster *lazyConnection) (d 
 	if d.Value, err = serde.ParseFormat(c.valueFormat); err != nil {
 		return d, usagef("--value-format: %w", err)
 	}
+	d.KeepsOriginal = c.format == "json"
 	registry, err := c.registry.external(c.conn.timeout)
 	if err != nil || c.registry.isDisabled() {
 		return d, err
@@ -225,6 +235,7 @@ func (c *consume) deserializer(ctx context.Context, cluster *lazyConnection) (d 
 }
 
 func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.Formatter) error {
+	warnOfTimeAsOffset(cmd, "offset", "until")
 	start, end, err := c.parseRange(time.Now())
 	if err != nil {
 		return err
@@ -243,7 +254,9 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	o := c.conn.consumeOptions(wanted)
 	o.Partitions = c.partitions
 	o.Start, o.End = start, end
-	o.Committed = c.committed
+	if o.Committed, err = c.isolation.readsCommitted(cmd, &c.conn); err != nil {
+		return err
+	}
 	o.MaxWait = c.maxWait
 	o.OnWait = func(cause error) { fmt.Fprintf(cmd.ErrOrStderr(), "waiting: %s\n", errorText(cause)) }
 	if cmd.Flags().Changed("group") {
@@ -262,6 +275,7 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 		return err
 	}
 	defer consumer.Close()
+	warnOpenTransactions(cmd.ErrOrStderr(), consumer.OpenTransactions())
 	growPipe(cmd.OutOrStdout())
 	return consumer.Run(cmd.Context(), p)
 }

@@ -48,8 +48,6 @@ func (g *groupFlags) addFlags(cmd *cobra.Command, conn *connection) {
 
 func (g *groupFlags) check(start records.Start) error {
 	switch {
-	case g.ID == "":
-		return fmt.Errorf("--group: want a name")
 	case !slices.Contains(groupProtocols, g.Protocol):
 		return fmt.Errorf("--group-protocol %s: want auto, classic or consumer", g.Protocol)
 	case start.Absolute || start.Back > 0:

@@ -21,6 +21,7 @@ type decodingFormatter struct {
 	deserializer  serde.Deserializer
 	next          records.Formatter
 	stderr        io.Writer
+	isMember      bool // of a group or a share group, which would never deliver an undecoded record again
 	failures      int
 	warnedUnknown bool
 }
@@ -31,6 +32,9 @@ func (f *decodingFormatter) format(dst []byte, r *records.Record) ([]byte, error
 	}
 	// An interrupt must not turn the records in flight into failures. The registry's client has its own timeout.
 	decoded := f.deserializer.Decode(context.Background(), r)
+	if err := errors.Join(decoded.KeyDecoding.Err, decoded.ValueDecoding.Err); f.isMember && errors.Is(err, schemaregistry.ErrUnavailable) {
+		return dst, fmt.Errorf("offset %d stays unread, because it cannot be decoded now (--raw needs no registry): %w", r.Offset, err)
+	}
 	f.reportFailure(r, "key", decoded.KeyDecoding.Err)
 	f.reportFailure(r, "value", decoded.ValueDecoding.Err)
 	return f.next(dst, &decoded)
@@ -74,17 +78,23 @@ type lazyConnection struct {
 // are still decoded after an interrupt.
 func (l *lazyConnection) connector(ctx context.Context) func(context.Context) (client.Client, func(), error) {
 	return func(context.Context) (client.Client, func(), error) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.adm.Wire == nil {
-			wire, err := l.conn.open(context.WithoutCancel(ctx))
-			if err != nil {
-				return client.Client{}, nil, err
-			}
-			l.adm = client.Wrap(wire)
-		}
-		return l.adm, func() {}, nil
+		adm, err := l.open(context.WithoutCancel(ctx))
+		return adm, func() {}, err
 	}
+}
+
+// open returns the client, and connects it unless an earlier call has done so.
+func (l *lazyConnection) open(ctx context.Context) (client.Client, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.adm.Wire == nil {
+		wire, err := l.conn.open(ctx)
+		if err != nil {
+			return client.Client{}, err
+		}
+		l.adm = client.Wrap(wire)
+	}
+	return l.adm, nil
 }
 
 func (l *lazyConnection) close() {

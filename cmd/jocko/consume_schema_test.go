@@ -30,6 +30,10 @@ func TestSchemaRegistry(t *testing.T) {
 	withRegistry := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
 	withoutRegistry := jockotest.Start(t).Addr()
 	forApply := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	forCopies := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	forAmbiguity := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	withACLs := jockotest.Start(t, jockotest.SchemaRegistry(), jockotest.Authorizer("User:admin"),
+		jockotest.User("admin", "secret"), jockotest.User("writer", "secret")).Addr()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/registry",
 		Setup: func(e *testscript.Env) error {
@@ -37,6 +41,9 @@ func TestSchemaRegistry(t *testing.T) {
 			e.Setenv("BOOTSTRAP_WITH_REGISTRY", withRegistry)
 			e.Setenv("BOOTSTRAP_WITHOUT_REGISTRY", withoutRegistry)
 			e.Setenv("BOOTSTRAP_FOR_APPLY", forApply)
+			e.Setenv("BOOTSTRAP_FOR_COPIES", forCopies)
+			e.Setenv("BOOTSTRAP_FOR_AMBIGUITY", forAmbiguity)
+			e.Setenv("BOOTSTRAP_WITH_ACLS", withACLs)
 			e.Setenv("REGISTRY", server.URL)
 			e.Setenv("HOME", e.WorkDir)
 			ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})

@@ -55,7 +55,7 @@ sent to admin endpoints, so those that require some are listed there too.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "wrote %s with %s\n", path, client.Plural(int64(len(manifest.Files)), "file"))
+			fmt.Fprintf(cmd.OutOrStdout(), "wrote %s with %s\n", oneLine(path), client.Plural(int64(len(manifest.Files)), "file"))
 			var missing []string
 			for _, m := range manifest.Missing {
 				missing = append(missing, m.File+": "+oneLine(m.Reason))

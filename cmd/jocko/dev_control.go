@@ -19,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/fault"
+	"github.com/travisjeffery/jocko/internal/hostcheck"
 	"github.com/travisjeffery/jocko/internal/localcluster"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/presence"
@@ -123,7 +124,7 @@ func (c *devCluster) serveControl(ctx context.Context, api *control.API, ready d
 	if err := json.NewEncoder(out).Encode(ready); err != nil {
 		return err
 	}
-	return http.Serve(listener, api)
+	return http.Serve(listener, hostcheck.Rule{}.Guard(api))
 }
 
 // watchParent calls stop when the process gets another parent. Its standard input may stay open then, in a process that the

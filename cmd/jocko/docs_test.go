@@ -27,14 +27,15 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"success, 1 failure, 2 usage error, 3 a check could not examine everything. `--json` is short for `--format json`.\n" +
 	"See [output](#jocko-help-output) for errors as JSON, `--watch` and `--color`, and [partitions](#jocko-help-partitions)\n" +
 	"for how to name a partition. Every command that changes something takes [`--dry-run`](#jocko-help-dry-run).\n" +
-	"On a terminal, a command that can lose data [prompts first](#jocko-help-confirmation).\n" +
+	"A command that can lose data [prompts first, or needs `--yes`](#jocko-help-confirmation). An empty flag or argument, as from\n" +
+	"an unset variable, is a usage error, unless its help says what `''` means.\n" +
 	"\nThe spellings of Kafka's tools and rpk also work: `--bootstrap-server`, `--brokers`, `-b`, `--replication-factor`,\n" +
 	"`--from-beginning`, `--compression`, `consume -n`, `topic produce`, `topic consume`, `cluster info` and `group seek`.\n" +
 	"In `jocko log-dirs`, `--brokers` takes broker IDs instead.\n" +
 	"Config values may have [units](#jocko-help-units), such as `64MB` or `7d`.\n" +
 	"\nA command that is marked *Preview* [may change in a minor release](compatibility.md#previews).\n" +
 	"\nTo enable tab completion, including topic names, run `source <(jocko completion bash)`. zsh, fish " +
-	"and powershell are also supported.\n"
+	"and powershell are also supported.\nCompletion omits the names that would need quotes in a shell.\n"
 
 // TestDocs checks that the CLI reference matches the commands' help text.
 func TestDocs(t *testing.T) {

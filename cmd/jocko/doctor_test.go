@@ -18,10 +18,10 @@ func TestDoctorPassesRoutineOperations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	configs := config.Map{"log.dir.capacity.bytes": "64000000"}
+	configs := config.Map{"log.dir.capacity.bytes": "64000000", "log.retention.disk.usage.percent": "85"} // as the file's comment suggests
 	for line := range strings.Lines(string(shipped)) {
 		key, value, ok := strings.Cut(strings.TrimSpace(line), "=")
-		if ok && !strings.Contains(key, "listener") && key != "log.dirs" { // those are the machine's
+		if ok && !strings.HasPrefix(key, "#") && !strings.Contains(key, "listener") && key != "log.dirs" { // those are the machine's
 			configs[key] = value
 		}
 	}
@@ -48,7 +48,7 @@ func TestDoctorPassesRoutineOperations(t *testing.T) {
 		s.expect("cluster rebalance", exitOK)
 		s.expect("doctor", exitOK)
 
-		s.expect("broker decommission 4 --shorten-retention", exitOK)
+		s.expect("broker decommission 4 --shorten-retention --yes", exitOK)
 		added.Stop()
 		time.Sleep(5 * time.Second)
 		s.expect("doctor", exitOK)

@@ -52,11 +52,11 @@ type dryRunCase struct {
 // dryRunCases are ordered so that the accepted arguments of all of them can be applied in sequence.
 var dryRunCases = []dryRunCase{
 	{command: "topic create", accepted: "new", rejected: []string{"orders", "big -r 3", "bad/name"}},
-	{command: "topic alter", accepted: "orders -p 4 -c retention.ms=1d", rejected: []string{"orders -p 1", "orders -r 3", "mirrored -p 9"}},
+	{command: "topic alter", accepted: "orders -p 4 -c retention.ms=1d --yes", rejected: []string{"orders -p 1", "orders -r 3", "mirrored -p 9"}},
 	{command: "config set", accepted: "topic orders segment.ms=1d", rejected: []string{"topic orders segment.ms=x", "topic mirrored retention.ms=1h"}},
 	{command: "config unset", accepted: "topic orders max.message.bytes", rejected: []string{"topic none retention.ms"}},
-	{command: "produce", accepted: "created input", rejected: []string{"small input", "compacted input", "orders input -p 9", "a/b input", "mirrored input"}},
-	{command: "topic produce", accepted: "orders input"},
+	{command: "produce", accepted: "created input", rejected: []string{"small input", "compacted input", "orders input -p 9 --value-format none", "a/b input", "mirrored input"}},
+	{command: "topic produce", accepted: "orders input --value-format none"},
 	{command: "perf produce", accepted: "orders -n 1", rejected: []string{"small -n 1", "mirrored -n 1"}},
 	{command: "perf latency", accepted: "orders -n 1"},
 	{command: "consume", accepted: "orders --exit -g new", rejected: []string{"none --exit -g new"}},
@@ -89,7 +89,7 @@ var dryRunCases = []dryRunCase{
 	{command: "mirror dismiss", accepted: "old", rejected: []string{"none"}},
 	{command: "mirror promote", accepted: "old --force --yes", rejected: []string{"none"}},
 	{command: "mirror delete", accepted: "old --delete-topics --yes", rejected: []string{"old", "none"}},
-	{command: "acl create", accepted: "--allow-principal bob --producer --topic orders", rejected: []string{"--allow-principal bob --producer --topic="}},
+	{command: "acl create", accepted: "--allow-principal bob --producer --topic orders"},
 	{command: "acl delete", accepted: "--principal carol"},
 	{command: "quota set", accepted: "--user bob producer_byte_rate=1MB", rejected: []string{"--ip 10.0.0.1 producer_byte_rate=1"}},
 	{command: "quota unset", accepted: "--user carol producer_byte_rate"},

@@ -77,6 +77,7 @@ func (c *dumpLog) run(cmd *cobra.Command, args []string) error {
 			failed = append(failed, err)
 		}
 		for _, file := range files {
+			useExactOutput(cmd)
 			err := commitlog.Dump(cmd.OutOrStdout(), vfs.OS(), file, c.options(file))
 			if isClosedPipe(err) {
 				return err

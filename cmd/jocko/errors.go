@@ -8,7 +8,6 @@ import (
 	"io"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -73,7 +72,7 @@ func (f failure) print(w io.Writer, asJSON bool) {
 		_ = writeJSONLine(w, map[string]failure{"error": f}) // there is nowhere to report a failed write
 		return
 	}
-	fmt.Fprintf(w, "%s %s\n", paint(w, styleBad, "jocko:"), escapeControls(f.Message))
+	fmt.Fprintf(w, "%s %s\n", paint(w, styleBad, "jocko:"), f.Message)
 	if f.ExitCode == exitUsage {
 		fmt.Fprintln(w, f.Hint)
 		return
@@ -84,20 +83,6 @@ func (f failure) print(w io.Writer, asJSON bool) {
 	if f.Hint != "" {
 		fmt.Fprintf(w, "  %s\n", f.Hint)
 	}
-}
-
-// escapeControls escapes the control characters of text, except for line breaks and tabs. An error may hold a name that
-// a client has chosen.
-func escapeControls(text string) string {
-	var escaped strings.Builder
-	for _, r := range text {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			fmt.Fprintf(&escaped, `\x%02x`, r)
-		} else {
-			escaped.WriteRune(r)
-		}
-	}
-	return escaped.String()
 }
 
 // errorText formats err for the user.

@@ -39,11 +39,16 @@ func (c *explainFlags) addFlags(cmd *cobra.Command) {
 // survey collects the cluster state that forecasts are based on, and passes it to show. If that state is incomplete, it
 // then fails like queryPartial.
 func (c *explainFlags) survey(ctx context.Context, show func(*client.ClusterModel) error) error {
+	return c.surveyFor(ctx, new(explain.Scenario), show)
+}
+
+// surveyFor is like survey, and also collects what a simulation of the scenario needs.
+func (c *explainFlags) surveyFor(ctx context.Context, scenario *explain.Scenario, show func(*client.ClusterModel) error) error {
 	var found *client.ClusterModel
 	var incomplete *client.Incomplete
 	err := c.conn.admin(ctx, func(ctx context.Context, adm client.Client) (err error) {
 		incomplete, err = client.Gather(ctx, adm, func() (err error) {
-			found, err = client.Survey(ctx, adm)
+			found, err = scenario.Survey(ctx, adm)
 			return err
 		})
 		return err

@@ -57,6 +57,7 @@ func newGroupDelete() *cobra.Command {
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false,
 		"ignore groups that do not exist")
 	consent.addFlags(cmd)
+	allowEmptyGroup(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

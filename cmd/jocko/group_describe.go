@@ -32,6 +32,7 @@ func newGroupDescribe() *cobra.Command {
 		},
 	}
 	choice.addFlag(cmd)
+	allowEmptyGroup(cmd)
 	conn.addFlags(cmd)
 	conn.addWatchFlags(cmd)
 	format.addFlag(cmd)
@@ -96,8 +97,11 @@ func printGroup(w io.Writer, d *client.Group) error {
 		rows = append(rows, append(offsetCells(&p), orDash(oneLine(p.Member))))
 		lags = append(lags, p.Lag)
 	}
-	return writeTotals(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "AGE", "MEMBER"}, rows,
-		count(len(rows), "partition"), totalLag(lags))
+	header := []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "AGE", "MEMBER"}
+	if err := writeTotals(w, header, rows, count(len(rows), "partition"), totalLag(lags)); err != nil {
+		return err
+	}
+	return printDeletedUnread(w, client.LagsBy("partition", []client.Group{*d}))
 }
 
 func memberRows(d *client.Group) [][]string {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"math"
 	"slices"
@@ -23,7 +24,8 @@ func newGroupLag() *cobra.Command {
 		Short: "Show the consumer lag of groups (default all groups)",
 		Long: `Show the consumer lag of groups (default all groups).
 
-LAG is the number of unread records, and AGE is the age of the oldest one. A dash means unknown.`,
+LAG is the number of unread records, and AGE is the age of the oldest one. A dash means unknown.
+Records that were deleted before the group read them are not part of LAG, and are reported below it.`,
 		Example: `  jocko group lag payments
   jocko group lag --by group`,
 		ValidArgsFunction: completeGroups(&conn, 0),
@@ -108,5 +110,29 @@ func printLags(out io.Writer, by string, lags []client.Lag) error {
 			values = append(values, nil) // the total is a lower bound too
 		}
 	}
-	return writeTotals(out, header, rows, totalLag(values))
+	if err := writeTotals(out, header, rows, totalLag(values)); err != nil {
+		return err
+	}
+	return printDeletedUnread(out, lags)
+}
+
+// printDeletedUnread writes a line for each element of lags whose group has missed records.
+func printDeletedUnread(out io.Writer, lags []client.Lag) error {
+	for _, l := range lags {
+		if l.DeletedUnread == 0 {
+			continue
+		}
+		scope := ""
+		switch {
+		case l.Partition != nil:
+			scope = " of " + client.PartitionName(l.Topic, *l.Partition)
+		case l.Topic != "":
+			scope = " of " + l.Topic
+		}
+		_, err := fmt.Fprintf(out, "Deleted before group %s read them: %s%s\n", oneLine(l.Group), client.Plural(l.DeletedUnread, "offset"), scope)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

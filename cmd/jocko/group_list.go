@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,7 +62,7 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		pattern = args[0]
 	}
-	if _, err := path.Match(pattern, ""); err != nil {
+	if err := client.CheckPattern(pattern); err != nil {
 		return usagef("PATTERN %q: %w", pattern, err)
 	}
 	states, err := canonicalNames(c.states, groupStates)
@@ -77,8 +76,7 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 	list := func(ctx context.Context, adm client.Client) ([]client.GroupSummary, error) {
 		groups, err := client.ListGroups(ctx, adm, types, states)
 		return slices.DeleteFunc(groups, func(g client.GroupSummary) bool {
-			ok, _ := path.Match(pattern, g.Group)
-			return !ok
+			return !client.MatchName(pattern, g.Group)
 		}), err
 	}
 	if !c.long && !c.format.json() {

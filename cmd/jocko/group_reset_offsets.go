@@ -175,6 +175,7 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, sing
 	}
 	switch {
 	case c.export:
+		useExactOutput(cmd)
 		return client.WriteResetPlan(cmd.OutOrStdout(), resets, singleGroup)
 	case c.format.json():
 		return writeJSON(cmd.OutOrStdout(), resets)

@@ -68,6 +68,9 @@ func (r *resetFlags) target(flags *pflag.FlagSet, now time.Time) (client.ResetTa
 		if err != nil {
 			return client.ResetTarget{}, fmt.Errorf("--by-duration: %w", err)
 		}
+		if age < 0 { // Kafka's tool reads it as a time in the future, and so skips all unread records.
+			return client.ResetTarget{}, fmt.Errorf("--by-duration %s is negative: the duration already counts backward, so omit the sign", r.duration)
+		}
 		return client.ResetTarget{Kind: client.ResetToTime, N: now.Add(-age).UnixMilli()}, nil
 	}
 	return client.ResetTarget{Kind: client.ResetFromFile}, nil

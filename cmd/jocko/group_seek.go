@@ -17,7 +17,7 @@ Unlike jocko group reset-offsets, which has more options, this command needs no 
 commit the new offsets. Without --topics, it moves every partition for which the
 group has a committed offset.
 
-As in rpk, a number is a Unix time in seconds (10 digits), milliseconds (13) or nanoseconds (19).`
+As in rpk, a number is a Unix time, and not an offset: see jocko help times.`
 
 func newGroupSeek() *cobra.Command {
 	var c groupReset
@@ -36,7 +36,7 @@ func newGroupSeek() *cobra.Command {
 				return usagef("--to: %w", err)
 			}
 			for i, topic := range c.topics {
-				if topic == "" || strings.Contains(topic, ":") {
+				if strings.Contains(topic, ":") {
 					return usagef("--topics: %q is not a topic name; to select partitions, use jocko group reset-offsets", topic)
 				}
 				c.topics[i] = topic + ":all" // as in rpk, never a partition
@@ -57,24 +57,14 @@ func newGroupSeek() *cobra.Command {
 	return cmd
 }
 
-// parseSeekTarget parses --to. It rejects a number that is not a plausible Unix time: it is probably an offset, and
-// reading it as a time would rewind the group to the start of the log.
+// parseSeekTarget parses --to.
 func parseSeekTarget(s string, now time.Time) (client.ResetTarget, error) {
-	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
-		switch {
-		case n >= 1e9 && n < 1e10:
-			n *= 1000
-		case n >= 1e12 && n < 1e13:
-		case n >= 1e18:
-			n /= 1e6
-		default:
-			return client.ResetTarget{}, fmt.Errorf("%s is not a Unix time of 10, 13 or 19 digits; "+
-				"for an offset, use jocko group reset-offsets --to-offset", s)
-		}
-		return client.ResetTarget{Kind: client.ResetToTime, N: n}, nil
-	}
 	at, err := parseTime(s, now)
+	_, notNumber := strconv.ParseInt(s, 10, 64)
 	switch {
+	case notNumber == nil && (err != nil || at == 0):
+		return client.ResetTarget{}, fmt.Errorf("%s is not a Unix time of 10, 13, 16 or 19 digits; "+
+			"for an offset, use jocko group reset-offsets --to-offset", s)
 	case err != nil:
 		return client.ResetTarget{}, err
 	case at == client.AtEarliest:

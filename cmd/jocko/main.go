@@ -44,9 +44,19 @@ func run(args []string, in io.Reader, out, errOut io.Writer) int {
 
 	root := newRoot()
 	root.SetArgs(args)
+	root.PersistentPreRunE = func(cmd *cobra.Command, positional []string) error {
+		root.PersistentPreRun(cmd, positional)            // Cobra calls only one of the two
+		if cmd.CommandPath() == "jocko completion fish" { // Cobra adds this command during the execution
+			cmd.RunE = printFishCompletion
+		}
+		return checkEmptyValues(cmd, args)
+	}
 	root.SetIn(in)
-	root.SetOut(out)
-	root.SetErr(errOut)
+	textOut, textErr := newTextWriter(out), newTextWriter(errOut)
+	defer textOut.flush()
+	defer textErr.flush()
+	root.SetOut(textOut)
+	root.SetErr(textErr)
 	cmd, err := root.ExecuteContextC(ctx)
 	code := report(cmd, args, err)
 	if gotSIGHUP() && (err == nil || errors.Is(err, context.Canceled)) {

@@ -91,15 +91,16 @@ func (c *mirrorChange) send(cmd *cobra.Command, args []string, dryRun bool) (mir
 	return result, err
 }
 
-// confirm shows the dry run of a change that loses data, and returns nil if the user accepts it or needs no prompt.
-func (c *mirrorChange) confirm(cmd *cobra.Command, args []string, prompt string, printText func(io.Writer, mirrorResult) error) error {
-	return c.consent.confirm(cmd, func(w io.Writer) (string, error) {
+// describeLoss returns a function that shows the dry run of a change that loses data.
+func (c *mirrorChange) describeLoss(cmd *cobra.Command, args []string, prompt string, printText func(io.Writer, mirrorResult) error,
+) lossDescriber {
+	return func(w io.Writer) (string, error) {
 		preview, err := c.send(cmd, args, true)
 		if err != nil {
 			return "", err
 		}
 		return prompt, printText(w, preview)
-	})
+	}
 }
 
 func (c *mirrorChange) printText(w io.Writer, r mirrorResult) error {
@@ -212,7 +213,7 @@ On a terminal, --delete-topics lists the topics and prompts.`,
 	cmd.Flags().BoolVar(&c.req.DeleteTopics, "delete-topics", false, "also delete the local topics that are not promoted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if c.req.DeleteTopics {
-			if err := c.confirm(cmd, args, "Delete the mirror and these topics?", c.printText); err != nil {
+			if err := c.consent.confirm(cmd, c.describeLoss(cmd, args, "Delete the mirror and these topics?", c.printText)); err != nil {
 				return err
 			}
 		}

@@ -75,6 +75,7 @@ func newMirrorAlter() *cobra.Command {
 	settings := addMirrorSettings(cmd, c.req)
 	cmd.MarkFlagsOneRequired("from", "source-config", "include", "exclude", "include-group", "exclude-group", "skip-acls",
 		"adopt", "rate-limit")
+	allowEmptyFlags(cmd, "clears it", "from", "source-config", "include", "exclude", "include-group", "exclude-group", "rate-limit")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := settings.apply(cmd, c.req); err != nil {
 			return err

@@ -40,7 +40,7 @@ copies those ACLs, so they would block writes to this cluster too.
 
 Use --force if the source is lost. The command then promotes what has been copied, aborts open
 transactions, and lowers group offsets that are beyond the end of the copy. It prints these effects
-and, on a terminal, prompts first.`,
+and prompts first. A script needs --yes.`,
 		Example: `  jocko mirror promote legacy
   jocko mirror promote legacy orders refunds --wait 5m
   jocko mirror promote primary --force --yes`,
@@ -53,7 +53,7 @@ and, on a terminal, prompts first.`,
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if c.req.Force {
-			if err := c.confirm(cmd, args, "Promote, and leave behind what is not copied?", printText); err != nil {
+			if err := c.consent.require(cmd, c.describeLoss(cmd, args, "Promote, and leave behind what is not copied?", printText)); err != nil {
 				return err
 			}
 		}

@@ -235,6 +235,9 @@ In a cluster, restore all nodes before you start any. The restored nodes start a
 the cluster, which rejects every node that was not restored. A running cluster likewise rejects a
 restored node: start that node with empty directories instead.
 
+The restored cluster deletes no old records until you run jocko config unset cluster
+log.retention.hold, because they may have outlived their retention since the backup.
+
 ` + nodeFlagsHelp,
 		Example: `  jocko offline-backup restore /backups/monday/node-1 --config server.properties
   jocko offline-backup restore /backups/monday --data /var/lib/jocko --dry-run`,

@@ -185,5 +185,8 @@ func backUpAndRestore(t *testing.T, nodes int) {
 	for p := range 3 {
 		s.expect("admin", "", "consume orders --exit --committed --format <%o:%s> --partition "+fmt.Sprint(p), "<0:first><4:second><8:third>")
 	}
+	s.expect("admin", "", "cluster health", "retention is suspended")
+	s.expect("admin", "", "config unset cluster log.retention.hold", "--yes")
+	s.expect("admin", "", "config unset cluster log.retention.hold --yes", "cluster altered")
 	s.expect("admin", "", "doctor --skip balance", "No problems found.")
 }

@@ -74,7 +74,10 @@ func (o *operation) addFlags(cmd *cobra.Command, kind balance.Kind) {
 func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 	o.DryRun = o.consent.dryRun
 	if o.ShortenRetention && !o.cancel {
-		if err := o.consent.confirmOnCluster(cmd, o.conn, o.describeShorterRetention); err != nil {
+		describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+			return o.describeShorterRetention(ctx, adm, w, isInScript(cmd))
+		}
+		if err := o.consent.requireOnCluster(cmd, o.conn, describeLoss); err != nil {
 			return err
 		}
 	}
@@ -93,13 +96,13 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 	return errors.Join(err, o.checkResult(status, subject))
 }
 
-// describeShorterRetention writes what --shorten-retention would delete, and returns the prompt. It prompts even if the current plan
-// loses nothing, because the flag also applies to the moves that the controller plans later.
-func (o *operation) describeShorterRetention(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
+// describeShorterRetention writes what --shorten-retention would delete, and returns the prompt. A person is prompted even if the
+// current plan loses nothing, because the flag also applies to the moves that the controller plans later.
+func (o *operation) describeShorterRetention(ctx context.Context, adm client.Client, w io.Writer, inScript bool) (string, error) {
 	preview := o.Operation
 	preview.Action, preview.DryRun = balance.Start, true
 	plan, err := client.SendOperation(ctx, adm, preview)
-	if err != nil {
+	if err != nil || inScript && len(plan.Losses) == 0 {
 		return "", err
 	}
 	if len(plan.Losses) > 0 {

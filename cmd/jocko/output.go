@@ -31,6 +31,10 @@ If brokers are unavailable, a command that lists or describes something prints w
 names the missing parts in its error, and exits with 3. In JSON, the error has them as "incomplete".
 Without a controller, it prints the last known state, and the error has its age.
 
+Clients choose names and records, so control characters and invalid UTF-8 are printed as escapes, like
+\x1b. Records, schemas and exported files keep their exact bytes in a pipe or a file. In CSV, an
+apostrophe precedes a name that a spreadsheet would evaluate, and --from-file removes the apostrophe.
+
 --watch repeats a command that lists or describes something every --interval, until it is
 interrupted. On a terminal, each result replaces the previous one. Elsewhere it is appended after a
 line with its time or, with --json, as one line. An error is reported and does not end the command,

@@ -64,7 +64,7 @@ func (c *partitionElect) run(cmd *cobra.Command, args []string) error {
 		return describeUncleanElections(w, partitions)
 	}
 	if c.unclean {
-		if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+		if err := c.consent.requireOnCluster(cmd, &c.conn, describeLoss); err != nil {
 			return err
 		}
 	}

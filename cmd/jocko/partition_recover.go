@@ -32,8 +32,9 @@ func newPartitionRecover() *cobra.Command {
 		Use:   "recover [TOPIC|PARTITION...]",
 		Short: "Bring back partitions that are corrupt or offline, giving up what no replica has",
 		Long: `Bring back the partitions that are corrupt or have no leader. The partitions' brokers read the logs
-and repair what they can from other copies. The command shows what would still be lost and, on a
-terminal, prompts. If you select a single partition, its log is read even if it appears intact.
+and repair what they can from other copies. The command shows what would still be lost, and
+prompts. A script needs --yes. If you select a single partition, its log is read even if it appears
+intact.
 
 The command then salvages the corrupt replicas. Every valid record keeps its offset, and consumers
 skip the lost records. The original segments are quarantined, with zeros in place of unreadable
@@ -82,12 +83,12 @@ func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
 			_ = printRecoveryPlan(out, recovery)
 		}
 		describeLoss := func(w io.Writer) (string, error) {
-			if c.format.json() { // otherwise, the plan is already on the terminal
+			if isPlanVisible := !c.format.json() && (isTerminal(out) || isInScript(cmd)); !isPlanVisible {
 				_ = printRecoveryPlan(w, recovery)
 			}
 			return fmt.Sprintf("Recover %s and accept this loss?", client.Plural(recovery.CountDue(), "partition")), nil
 		}
-		if err := c.consent.confirm(cmd, describeLoss); err != nil {
+		if err := c.consent.require(cmd, describeLoss); err != nil {
 			return err
 		}
 		stop = showElapsed(cmd.ErrOrStderr(), "recovering")

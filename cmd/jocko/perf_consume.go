@@ -58,6 +58,9 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 	o.Partitions = c.partitions
 	o.Start = start
 	o.End.Now = c.records == 0 && c.duration == 0
+	if o.Committed, err = c.conn.readsCommitted(); err != nil {
+		return err
+	}
 	source, err := records.OpenConsumer(cmd.Context(), c.conn.open, o)
 	if err != nil {
 		return err

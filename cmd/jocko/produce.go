@@ -17,19 +17,29 @@ const produceLong = `Produce records from files or standard input.
 
 The input is split at each --delimiter, which is not part of the record. Data after the last
 delimiter is also a record, so "a\nb" and "a\nb\n" produce the same two records. All other bytes
-are sent unchanged. With --raw, the input is split every --raw-bytes bytes instead, so that
-jocko consume --raw reproduces the stream exactly. With --whole, each file is one record.
+are sent unchanged, unless the topic has a schema. With --raw, the input is split every --raw-bytes
+bytes instead, so that jocko consume --raw reproduces the stream exactly. With --whole, each file
+is one record.
 
 With --format json, each line is an object as written by jocko consume --format json, with at
 least a key or a value. An invalid line or an unknown field ends the input: the preceding lines
 are sent and that line is not. A record goes to the partition in its partition field, if it has one.
 --partition overrides that field, and --partition -1 ignores it.
 
-With --value-format schema, each value is JSON as jocko consume prints it. The command encodes the
-value in Confluent's wire format, with the latest schema of the subject TOPIC-value. To select
-another schema or Protobuf message, use --value-schema, --value-schema-id or --value-message, each
-of which implies --value-format schema. Keys have the same flags, beginning with --key-. A record
-that does not match its schema ends the input like an invalid line. A null key or value stays null.
+If the schema registry has the subject TOPIC-value, each value is JSON as jocko consume prints it,
+and the command encodes it in Confluent's wire format with the subject's latest schema. A record
+that does not match its schema ends the input like an invalid line. A null value stays null, and a
+value that is already in the wire format is sent unchanged. The command fails if the registry does
+not respond. --value-format none and --raw send values unchanged.
+
+--value-format schema also fails if the subject does not exist. To select another schema or
+Protobuf message, use --value-schema, --value-schema-id or --value-message, each of which implies
+--value-format schema. Keys have the subject TOPIC-key and the same flags, beginning with --key-.
+
+A record from jocko consume --format json gets its original bytes, even if it was decoded. If you
+have edited a decoded key or value, it is encoded with its original schema and message. The command
+fails if the registry gives that schema's ID another meaning. --value-format schema then encodes the
+value with this topic's schema instead.
 
 A topic that does not exist is created if the cluster allows that, and the command says so.
 
@@ -75,9 +85,9 @@ func newProduce() *cobra.Command {
 		Long:  produceLong,
 		Example: `  echo hello | jocko produce greetings
   jocko produce orders --key-delimiter : --codec zstd < orders.txt
-  echo '{"id": 7}' | jocko produce orders --value-format schema
+  echo '{"id": 7}' | jocko produce orders
   jocko produce images --whole *.png
-  jocko consume orders --exit --json --key-format none --value-format none | jocko produce copy --json`,
+  jocko consume orders --exit --json | jocko produce copy --json --partition -1`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: c.complete,
 		RunE:              c.run,
@@ -109,7 +119,8 @@ func (c *produce) addFlags(cmd *cobra.Command) {
 		"delimiter between key and value; a record without it has no key")
 	f.StringVarP(&c.key, "key", "k", "", "default key for records without one")
 	f.StringVar(&c.null, "null", "",
-		"treat a key or value equal to this text as null (default none; '' makes empty ones null)")
+		"treat a key or value equal to this text as null (default none)")
+	allowEmptyFlags(cmd, "makes empty ones null", "null")
 	f.StringArrayVarP(&c.headers, "header", "H", nil,
 		"add a `key=value` header to every record; may be repeated")
 	f.Int32VarP(&c.partition, "partition", "p", -1,
@@ -247,14 +258,16 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
-	if err := c.loadEncoders(cmd, plan); err != nil {
-		return err
-	}
 	inputs, closeInputs, err := openInputs(cmd.InOrStdin(), args[1:])
 	if err != nil {
 		return err
 	}
 	defer closeInputs()
+	cluster := lazyConnection{conn: &c.conn}
+	defer cluster.close()
+	if err := c.loadEncoders(cmd, plan, &cluster); err != nil {
+		return err
+	}
 	if c.dryRun {
 		return previewProduce(cmd, &c.conn, plan, inputs, inputNames(args[1:]))
 	}

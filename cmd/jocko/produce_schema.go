@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +24,7 @@ func (e *encodingFlags) addFlags(cmd *cobra.Command, part string) {
 	e.part = part
 	f := cmd.Flags()
 	f.StringVar(&e.format, part+"-format", "",
-		"how to encode "+part+"s: `schema` uses the subject TOPIC-"+part+" (default none)")
+		"how to encode "+part+"s: `schema` or none (default: schema if the subject TOPIC-"+part+" exists)")
 	f.StringVar(&e.schema, part+"-schema", "", "encode "+part+"s with `SUBJECT[:VERSION]`")
 	f.Int32Var(&e.id, part+"-schema-id", 0, "encode "+part+"s with the schema that has this `ID`")
 	f.StringVar(&e.message, part+"-message", "", "encode "+part+"s as the Protobuf message `NAME` (default: the schema's first)")
@@ -31,7 +32,7 @@ func (e *encodingFlags) addFlags(cmd *cobra.Command, part string) {
 	completeValues(cmd, part+"-format", string(serde.Schema), string(serde.None))
 }
 
-// selector returns the schema that the flags select, or nil if the data is sent unchanged.
+// selector returns the schema that the flags select, or nil if they select none.
 func (e *encodingFlags) selector(cmd *cobra.Command, topic string) (*schemaregistry.Selector, error) {
 	isGiven := func(suffix string) bool { return cmd.Flags().Changed(e.part + suffix) }
 	namesSchema := isGiven("-schema") || isGiven("-schema-id") || isGiven("-message")
@@ -49,39 +50,63 @@ func (e *encodingFlags) selector(cmd *cobra.Command, topic string) (*schemaregis
 	return &schemaregistry.Selector{Subject: subject, Version: version, ID: int(e.id), Message: e.message}, nil
 }
 
-// loadEncoders sets the encoders that the flags select in the plan's parser.
-func (c *produce) loadEncoders(cmd *cobra.Command, plan *records.Plan) error {
+// loadEncoders sets the encoders of the plan's parser. They may use cluster for as long as the parser runs.
+func (c *produce) loadEncoders(cmd *cobra.Command, plan *records.Plan, cluster *lazyConnection) error {
 	key, keyErr := c.keyEncoding.selector(cmd, plan.Topic)
 	value, valueErr := c.valueEncoding.selector(cmd, plan.Topic)
+	hasSelection := key != nil || value != nil
 	switch err := cmp.Or(keyErr, valueErr); {
 	case err != nil:
 		return err
-	case key == nil && value == nil && cmd.Flags().Changed("schema-registry"):
-		return usagef("--schema-registry needs --value-format schema or --key-format schema")
-	case key == nil && value == nil:
-		return nil
-	case c.raw:
+	case c.raw && hasSelection:
 		return usagef("--raw cannot be combined with a schema")
-	}
-	return c.registry.use(cmd.Context(), &c.conn, func(registry *schemaregistry.Client) (err error) {
-		if plan.Parser.EncodeKey, err = loadEncoder(cmd.Context(), registry, key); err != nil {
-			return fmt.Errorf("key: %w", err)
-		}
-		if plan.Parser.EncodeValue, err = loadEncoder(cmd.Context(), registry, value); err != nil {
-			return fmt.Errorf("value: %w", err)
-		}
+	case c.raw:
 		return nil
-	})
-}
-
-// loadEncoder returns nil if selector is nil.
-func loadEncoder(ctx context.Context, registry *schemaregistry.Client, selector *schemaregistry.Selector) (records.EncodeFunc, error) {
-	if selector == nil {
-		return nil, nil
 	}
-	encoder, err := registry.NewEncoder(ctx, *selector)
+	// An interrupt must not fail the records that were read. The registry's client has its own timeout.
+	ctx := context.WithoutCancel(cmd.Context())
+	external, err := c.registry.external(c.conn.timeout)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return encoder.Encode, nil
+	registry := sync.OnceValues(func() (*schemaregistry.Client, error) {
+		if external != nil {
+			return external, nil
+		}
+		adm, err := cluster.open(cmd.Context())
+		if err != nil {
+			return nil, err
+		}
+		return schemaregistry.ForCluster(adm), nil
+	})
+	load := func(flags *encodingFlags, selected *schemaregistry.Selector) (records.EncodeFunc, error) {
+		if serde.Format(flags.format) == serde.None {
+			return nil, nil
+		}
+		serializer := serde.NewSerializer(plan.Topic, flags.part, selected, registry, func(text string) {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+		})
+		// Only a JSON record shows whether it needs the topic's schema. Lines without a schema need no encoder at all.
+		if selected != nil || !plan.Parser.JSON {
+			if _, err := registry(); err != nil {
+				return nil, err
+			}
+			hasSchema, err := serializer.Load(cmd.Context())
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", flags.part, err)
+			}
+			if !hasSchema {
+				return nil, nil
+			}
+		}
+		return func(d records.Data) ([]byte, error) { return serializer.Encode(ctx, d) }, nil
+	}
+	mayHaveKeys := plan.Parser.JSON || plan.Parser.Key != nil || len(plan.Parser.KeyDelimiter) > 0
+	if mayHaveKeys || key != nil {
+		if plan.Parser.EncodeKey, err = load(&c.keyEncoding, key); err != nil {
+			return err
+		}
+	}
+	plan.Parser.EncodeValue, err = load(&c.valueEncoding, value)
+	return err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -86,7 +87,7 @@ func currentProfile() string {
 	if err != nil {
 		return ""
 	}
-	name, _ := os.ReadFile(path)
+	name, _ := textfile.Read(path)
 	return strings.TrimSpace(string(name))
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,15 +23,6 @@ func isTerminal(stream any) bool {
 	return f != nil && term.IsTerminal(int(f.Fd()))
 }
 
-// streamFile returns the file behind one of a command's streams, or nil if there is none.
-func streamFile(stream any) *os.File {
-	if colored, ok := stream.(colorWriter); ok {
-		stream = colored.Writer
-	}
-	f, _ := stream.(*os.File)
-	return f
-}
-
 // showProgress periodically redraws a progress line until stop is called, which erases it. It does nothing if w is
 // not a terminal.
 func showProgress(w io.Writer, line func() string) (stop func()) {
@@ -47,9 +37,9 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 		for {
 			select {
 			case <-tick.C:
-				fmt.Fprintf(w, "\r\x1b[K%s", line())
+				fmt.Fprint(w, eraseLine+escapeLine(line()))
 			case <-done:
-				fmt.Fprint(w, "\r\x1b[K")
+				fmt.Fprint(w, eraseLine)
 				return
 			}
 		}
@@ -63,7 +53,7 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 // printAboveProgress prints a line that the progress line does not overwrite.
 func printAboveProgress(w io.Writer, line string) {
 	if isTerminal(w) {
-		line = "\r\x1b[K" + line
+		line = eraseLine + line
 	}
 	fmt.Fprintln(w, line)
 }

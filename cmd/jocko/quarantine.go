@@ -223,9 +223,12 @@ log. Delete it yourself once the node has rejoined.
 			text := r.Directory + " would be quarantined"
 			if err == nil && !consent.dryRun {
 				describeLoss := func(io.Writer) (string, error) {
+					if isInScript(cmd) && !force { // the other nodes have the metadata
+						return "", nil
+					}
 					return "Quarantine " + r.Directory + "? Once the node starts, any metadata that exists only in this log is lost.", nil
 				}
-				if err = consent.confirm(cmd, describeLoss); err == nil {
+				if err = consent.require(cmd, describeLoss); err == nil {
 					r.Quarantined, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, true)
 					text = "The metadata log is now " + r.Quarantined + ". Start the node.\n" +
 						"To undo this, rename it to " + r.Directory + " before you start the node."

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -46,7 +47,7 @@ func newRecordsTrim() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.before, "before", "",
-		"delete records before this `OFFSET|TIME` (prefix milliseconds with @; see jocko help times)")
+		"delete records before this `OFFSET|TIME` (prefix a Unix time with @; see jocko help times)")
 	f.StringVar(&c.file, "from-file", "", "read partitions and offsets from a JSON `file`")
 	c.consent.addFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("before", "from-file")
@@ -59,6 +60,7 @@ func newRecordsTrim() *cobra.Command {
 }
 
 func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
+	warnOfTimeAsOffset(cmd, "before")
 	plan, err := c.planner(args)
 	if err != nil {
 		return err
@@ -70,9 +72,16 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 		}
 		// The trim uses the offsets that the user has seen, so that it keeps the records that arrive during the prompt.
 		plan = func(context.Context, client.Client) ([]client.Trim, error) { return lines, nil }
+		if c.isInFuture() {
+			fmt.Fprintf(w, "Warning: %s is in the future, so it also selects the newest records. A time without a zone is UTC.\n", c.before)
+		}
 		return describeTrims(ctx, adm, w, lines)
 	}
-	if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+	obtainConsent := c.consent.confirmOnCluster
+	if c.isInFuture() {
+		obtainConsent = c.consent.requireOnCluster
+	}
+	if err := obtainConsent(cmd, &c.conn, describeLoss); err != nil {
 		return err
 	}
 	execute := client.ExecuteTrims
@@ -89,6 +98,13 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 	return queryItems(cmd, &c.conn, c.format, trim, c.print)
 }
 
+// isInFuture reports whether --before is a time that has not come yet, as a local time without its zone can be.
+func (c *recordsTrim) isInFuture() bool {
+	const clockDifference = time.Minute // from the host on which the user has read the time
+	start, err := parseStart(c.before, time.Now())
+	return err == nil && !start.Absolute && start.At > time.Now().Add(clockDifference).UnixMilli()
+}
+
 // describeTrims writes the offsets that a plan would delete, and returns the prompt.
 func describeTrims(ctx context.Context, adm client.Client, w io.Writer, plan []client.Trim) (string, error) {
 	plan = slices.Clone(plan) // the check records its errors in the lines
@@ -101,8 +117,6 @@ func describeTrims(ctx context.Context, adm client.Client, w io.Writer, plan []c
 		name := client.PartitionName(l.Topic, l.Partition)
 		switch {
 		case l.Error != "":
-		case l.Before < 0:
-			rows = append(rows, []string{name, fmt.Sprintf("%d to the end", l.Start), "all"})
 		case l.Before > l.Start:
 			rows = append(rows, []string{name, fmt.Sprintf("%d to %d", l.Start, l.Before-1), fmt.Sprint(l.Before - l.Start)})
 		}
@@ -133,7 +147,10 @@ func (c *recordsTrim) planner(args []string) (
 		return nil, err
 	}
 	start, err := parseStart(c.before, time.Now())
-	if err != nil || start.Back > 0 {
+	switch {
+	case err != nil && strings.HasPrefix(c.before, "@"):
+		return nil, usagef("--before: %w", err)
+	case err != nil || start.Back > 0:
 		return nil, usagef("--before %q: want an offset or a time (see jocko help times)", c.before)
 	}
 	point := client.TrimPoint{At: start.At, Absolute: start.Absolute}
@@ -167,19 +184,15 @@ func (c *recordsTrim) fromFile(args []string) (
 		}
 	}
 	return func(ctx context.Context, adm client.Client) ([]client.Trim, error) {
-		return lines, client.AddStartOffsets(ctx, adm, lines)
+		return lines, client.ResolveTrims(ctx, adm, lines)
 	}, nil
 }
 
 func (c *recordsTrim) print(out io.Writer, lines []client.Trim) error {
 	var rows [][]string
 	for _, l := range lines {
-		before := strconv.FormatInt(l.Before, 10)
-		if l.Before < 0 {
-			before = "end"
-		}
 		rows = append(rows, []string{
-			l.Topic, strconv.Itoa(int(l.Partition)), before, strconv.FormatInt(l.Start, 10),
+			l.Topic, strconv.Itoa(int(l.Partition)), strconv.FormatInt(l.Before, 10), strconv.FormatInt(l.Start, 10),
 			l.Result,
 		})
 	}

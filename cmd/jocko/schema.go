@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
@@ -126,12 +126,12 @@ func (f *schemaFileFlags) read(cmd *cobra.Command, path string) (d schemaregistr
 	return d, err
 }
 
-// readFileOrStdin returns the contents of a file, or of stdin if path is "-".
+// readFileOrStdin returns the text of a file, or of stdin if path is "-".
 func readFileOrStdin(path string, stdin io.Reader) ([]byte, error) {
 	if path == "-" {
-		return io.ReadAll(stdin)
+		return textfile.Decode(io.ReadAll(stdin))
 	}
-	return os.ReadFile(path)
+	return textfile.Read(path)
 }
 
 // describeVersion names a version of a subject.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
@@ -34,6 +34,7 @@ func newSchemaGet() *cobra.Command {
 			if cmd.Flags().Changed("id") == (len(args) > 0) {
 				return usagef("give either SUBJECT or --id")
 			}
+			useExactOutput(cmd)
 			get := func(ctx context.Context, registry *schemaregistry.Client) (schemaregistry.Version, error) {
 				if len(args) == 0 {
 					return registry.GetByID(ctx, int(id))
@@ -44,7 +45,7 @@ func newSchemaGet() *cobra.Command {
 				return registry.Get(ctx, args[0], int(version))
 			}
 			return querySchemas(cmd, &s, get, func(out io.Writer, v schemaregistry.Version) error {
-				_, err := io.WriteString(out, escapeControls(strings.ReplaceAll(v.Format(), "\r\n", "\n")))
+				_, err := io.WriteString(out, strings.ReplaceAll(v.Format(), "\r\n", "\n"))
 				return err
 			})
 		},
@@ -80,7 +81,7 @@ func newSchemaList() *cobra.Command {
 			if len(args) > 0 {
 				pattern = args[0]
 			}
-			if _, err := path.Match(pattern, ""); err != nil {
+			if err := client.CheckPattern(pattern); err != nil {
 				return usagef("PATTERN %q: %w", pattern, err)
 			}
 			list := func(ctx context.Context, registry *schemaregistry.Client) ([]subjectListing, error) {
@@ -107,12 +108,10 @@ func newSchemaList() *cobra.Command {
 
 // listSubjects returns the names of the subjects that match a valid pattern.
 func listSubjects(ctx context.Context, registry *schemaregistry.Client, pattern string) ([]subjectListing, error) {
-	// The subject of a Protobuf import has slashes, which * would not match.
-	hideSlashes := strings.NewReplacer("/", "\x00").Replace
 	names, err := registry.Subjects(ctx)
 	subjects := []subjectListing{}
 	for _, name := range names {
-		if matches, _ := path.Match(hideSlashes(pattern), hideSlashes(name)); matches {
+		if client.MatchName(pattern, name) {
 			subjects = append(subjects, subjectListing{Subject: name})
 		}
 	}
@@ -254,7 +253,7 @@ func printDiff(out io.Writer, d schemaDiff) error {
 	styles := map[byte]style{'-': styleBad, '+': styleGood, '@': styleHeading}
 	var text strings.Builder
 	for line := range strings.Lines(d.Diff) {
-		fmt.Fprintln(&text, paint(out, styles[line[0]], escapeControls(strings.TrimRight(line, "\r\n"))))
+		fmt.Fprintln(&text, paint(out, styles[line[0]], strings.TrimRight(line, "\r\n")))
 	}
 	_, err := io.WriteString(out, text.String())
 	return err
@@ -315,7 +314,7 @@ func printVerdict(out io.Writer, v schemaVerdict) error {
 		fmt.Fprintln(&text, "the schema is compatible with", oneLine(v.Subject))
 	}
 	for _, reason := range v.Reasons {
-		fmt.Fprintln(&text, escapeControls(reason))
+		fmt.Fprintln(&text, escapeLine(reason))
 	}
 	_, err := io.WriteString(out, text.String())
 	return err

@@ -24,6 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -309,8 +310,8 @@ A broker reloads its keystore when you replace the file on the broker's host.`,
   jocko security issue alice --out alice.pem`,
 		Args: requireArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			certificate, certificateErr := os.ReadFile(filepath.Join(dir, caCertificateFile))
-			key, keyErr := os.ReadFile(filepath.Join(dir, caKeyFile))
+			certificate, certificateErr := textfile.Read(filepath.Join(dir, caCertificateFile))
+			key, keyErr := textfile.Read(filepath.Join(dir, caKeyFile))
 			if err := cmp.Or(certificateErr, keyErr); err != nil {
 				return err
 			}
@@ -358,7 +359,7 @@ A broker reloads its keystore when you replace the file on the broker's host.`,
 // replacedHosts returns the hosts in the certificate of an existing keystore. It fails if the file is something else,
 // such as the CA's key, which must not be overwritten.
 func replacedHosts(path string) (hosts []string, err error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {

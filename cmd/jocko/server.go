@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/console"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -77,7 +78,7 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
 func (f *serverFlags) load(args []string) (kafkaenv.Result, error) {
 	in := config.Input{Environ: serverEnviron(), Overrides: f.overrides, Flags: f.configs()}
 	if len(args) == 1 {
-		file, err := os.ReadFile(args[0])
+		file, err := textfile.Read(args[0])
 		if err != nil && f.registry != "" && strings.TrimRight(args[0], "0123456789") != args[0] {
 			return kafkaenv.Result{}, usagef("%w; to set the registry's address, use --schema-registry=%s", err, args[0])
 		}

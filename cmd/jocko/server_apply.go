@@ -51,7 +51,7 @@ func loadDeclared(loaded kafkaenv.Result) (resources *declared.Resources, err er
 	if len(resources.ACLs) > 0 && config.AuthorizerClassName.In(cfg) == "" {
 		errs = append(errs, fmt.Errorf("%s has ACLs, which need %s", path, config.AuthorizerClassName.Name))
 	}
-	if len(resources.Schemas) > 0 && config.SchemaRegistryListener.In(cfg) == "" {
+	if resources.UsesRegistry() && config.SchemaRegistryListener.In(cfg) == "" {
 		errs = append(errs, fmt.Errorf("%s has schemas, which need the schema registry: set %s", path, config.SchemaRegistryListener.Name))
 	}
 	return resources, errors.Join(errs...)
@@ -105,7 +105,7 @@ func (p *provisioner) Apply(ctx context.Context, n *node.Node, dial node.DialFun
 	var rejection error
 	for attempt := 0; attempt < 2 && len(due) > 0; attempt++ {
 		var outcome declared.Outcome
-		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, n.LastAppliedDigest, p.comparePasswords(n), listCopies(n.Image()))
+		outcome, rejection = p.resources.ApplySettings(ctx, adm, due, n, p.comparePasswords(n), listCopies(n.Image()))
 		p.applied = outcome.Done
 		p.logOutcome(outcome)
 		due, err = p.declare(ctx, n)
@@ -145,14 +145,10 @@ func (p *provisioner) logOutcome(outcome declared.Outcome) {
 		p.logger.Info("declared resource is mirrored; left as it is", "reason", note)
 	}
 	for _, reason := range outcome.Withheld {
-		p.logger.Warn("declared retention not applied; it would shorten one that was set by hand", "reason", reason)
+		p.logger.Warn("declared change not applied; it needs confirmation", "reason", reason)
 	}
 	for _, c := range outcome.Changes {
-		if c.Warning != "" {
-			p.logger.Warn("declared resource applied; it deletes records", "change", c.String())
-		} else {
-			p.logger.Info("declared resource applied", "change", c.String())
-		}
+		p.logger.Info("declared resource applied", "change", c.String())
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -148,6 +149,59 @@ func TestRestartNeverShortensRetentionSetByHand(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRestartNeverDeletesRecords(t *testing.T) {
+	const month = "retention.ms: 2592000000"
+	for name, tc := range map[string]struct{ after, key, want string }{
+		"forgotten unit": {"retention.ms: 30", "retention.ms", "2592000000"},
+		"new size limit": {month + ", retention.bytes: 1", "retention.bytes", "-1"},
+		"new policy":     {month + ", cleanup.policy: compact", "cleanup.policy", "delete"},
+		"longer":         {"retention.ms: 5184000000", "retention.ms", "5184000000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDeclared(t, func(s *simulation) {
+				const file = "topics: [{name: orders, partitions: 3, replicas: 3, configs: {%s}}]"
+				s.restartWith(fmt.Sprintf(file, month), 1)
+				s.expect("produce orders --partition 2", exitOK)
+				s.restartWith(fmt.Sprintf(file, tc.after+", segment.index.bytes: 4444"), 1, 2, 3)
+				s.expect("config get topic orders "+tc.key, exitOK, tc.want)
+				s.expect("config get topic orders segment.index.bytes", exitOK, "4444")
+				isWithheld := !strings.Contains(tc.after, tc.want)
+				if code, output := s.run("doctor"); code != exitOK || strings.Contains(output, "would delete records") != isWithheld {
+					s.t.Errorf("the doctor exited with %d; want 0, and a conflict only if the change was withheld:\n%s", code, output)
+				}
+			})
+		})
+	}
+}
+
+func TestRestartKeepsRetentionOfTopicWithoutLeader(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		const file = "topics: [{name: orders, partitions: 3, replicas: 1, configs: {retention.ms: %d}}]"
+		s.restartWith(fmt.Sprintf(file, 2592000000), 1)
+		s.Machines[2].Stop()
+		s.restartWith(fmt.Sprintf(file, 30), 1)
+		s.expectRetention("2592000000")
+	})
+}
+
+func TestRestartNeverMovesKeysOfCompactedTopic(t *testing.T) {
+	withDeclared(t, func(s *simulation) {
+		const file = `
+topics:
+  - {name: keyed, partitions: %[1]d, configs: {cleanup.policy: compact}}
+  - {name: empty, partitions: %[1]d, configs: {cleanup.policy: compact}}
+  - {name: plain, partitions: %[1]d}`
+		s.restartWith(fmt.Sprintf(file, 3), 1)
+		s.expect("produce keyed --key k", exitOK)
+		s.expect("produce plain", exitOK)
+		s.restartWith(fmt.Sprintf(file, 4), 1, 2, 1)
+		s.expect("partition list empty-3", exitOK)
+		s.expect("partition list plain-3", exitOK)
+		s.expect("partition list keyed-3", exitError)
+		s.expect("doctor", exitOK, "would move the keys")
+	})
 }
 
 func TestRejectedEntry(t *testing.T) {

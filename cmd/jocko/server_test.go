@@ -14,6 +14,9 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/test/tier"
 )
@@ -87,6 +90,29 @@ func TestServerLogsJockoOnlyKeys(t *testing.T) {
 		t.Error(banner)
 	}
 	s.awaitLog("disk.reserve.percent")
+}
+
+func TestServerReadsFilesSavedOnWindows(t *testing.T) {
+	const text = "log.retention.ms=-1\r\nnum.partitions=3\r\n"
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, contents := range map[string]string{"UTF-8": "\ufeff" + text, "UTF-16": utf16} {
+		file := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(file, []byte(contents), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if loaded, err := new(serverFlags).load([]string{file}); err != nil || loaded.Static["log.retention.ms"] != "-1" {
+			t.Errorf("%s: the broker's configs are %v, %v", name, loaded.Static, err)
+		}
+		if properties, err := clientconfig.ReadRawProperties(file); err != nil || properties["log.retention.ms"] != "-1" {
+			t.Errorf("%s: a client's properties are %v, %v", name, properties, err)
+		}
+		if password, err := readPasswordFile(file, nil); err != nil || password != strings.TrimSpace(text) {
+			t.Errorf("%s: the password is %q, %v", name, password, err)
+		}
+	}
 }
 
 func TestRetainFlag(t *testing.T) {

@@ -28,6 +28,10 @@ func newSimulate() *cobra.Command {
 more partitions, a different produce rate, different configs, or a different number of brokers.
 Nothing is changed.
 
+DELETED SOON estimates the existing bytes, on all replicas, that the change would delete. It assumes
+that a partition's records arrived evenly between its oldest and its newest one. As in a
+decommission, enough brokers must remain for each topic's replication factor.
+
 Added brokers are assumed to have the same disks as the smallest broker. After brokers are added or
 removed, replicas are assumed to be evenly balanced.`,
 		Example: `  jocko simulate --topic clicks --partitions 12 --rate 5MB
@@ -56,7 +60,7 @@ func (c *simulate) run(cmd *cobra.Command, _ []string) error {
 	if err := c.scenario.Validate(cmd.Flags().Changed); err != nil {
 		return &usageError{err}
 	}
-	return c.survey(cmd.Context(), func(now *client.ClusterModel) error {
+	return c.surveyFor(cmd.Context(), &c.scenario, func(now *client.ClusterModel) error {
 		result, err := explain.Simulate(now, &c.scenario)
 		switch {
 		case errors.As(err, new(explain.ScenarioError)):
@@ -75,7 +79,7 @@ func printSimulation(w io.Writer, result *explain.Simulation) error {
 		if t.Now != nil {
 			retentionNow = t.Now.RetentionText()
 		}
-		if !t.Then.IsGrowing() {
+		if !t.IsNoteworthy() {
 			continue
 		}
 		rows = append(rows, []string{
@@ -84,6 +88,9 @@ func printSimulation(w io.Writer, result *explain.Simulation) error {
 	}
 	if err := writeTable(w, []string{"TOPIC", "RETENTION", "SIMULATED", "LIMITED BY", "DELETED SOON"}, rows); err != nil {
 		return err
+	}
+	if result.Warning != "" {
+		fmt.Fprintln(w, "Warning:", result.Warning)
 	}
 	fmt.Fprintln(w)
 	err := printDisks(w, result.Disks)

@@ -37,6 +37,8 @@ func TestParseTime(t *testing.T) {
 	second := time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC)
 	for in, want := range map[string]int64{
 		"0": 0, "1795000000123": 1795000000123, "@1795000000123": 1795000000123,
+		"1795000000": 1795000000000, "@1795000000.1239": 1795000000123, "1795000000123456": 1795000000123,
+		"@1795000000123456789": 1795000000123, "2026-01-02 15:04": second.UnixMilli() - 5000,
 		"now": now.UnixMilli(), "@now": now.UnixMilli(),
 		"earliest": -2, "beginning": -2, "start": -2, "latest": -1, "end": -1,
 		"90m":                          now.Add(-90 * time.Minute).UnixMilli(),
@@ -63,7 +65,8 @@ func TestParseTime(t *testing.T) {
 	}
 	for _, in := range []string{
 		"", "@", "-5", "-", "soon", "2026-13-02", "1.5", "--1h", "1h-1m", "d", "1M", "PT", "99999d",
-		"99999999999999999999",
+		"99999999999999999999", "3600", "@5", "20260102", "202601021504", "20260102150405", "17950000001", "0001795000000",
+		"1969-12-31T23:59:59.999", "0226-01-02",
 	} {
 		got, err := parseTime(in, now)
 		if err == nil || !strings.Contains(err.Error(), "jocko help times") {
@@ -118,7 +121,7 @@ func TestParseStart(t *testing.T) {
 		"beginning": {At: client.AtEarliest}, "earliest": {At: client.AtEarliest},
 		"end":    {At: client.AtLatest},
 		"latest": {At: client.AtLatest}, "0": {Absolute: true}, "42": {At: 42, Absolute: true},
-		"-10": {At: client.AtLatest, Back: 10}, "@5": {At: 5}, "@1s": {At: 999_999_000},
+		"-10": {At: client.AtLatest, Back: 10}, "@1795000000": {At: 1795000000000}, "@1s": {At: 999_999_000},
 		"1s": {At: 999_999_000}, "-1s": {At: 999_999_000}, "now": {At: 1_000_000_000},
 		"1970-01-02": {At: 86_400_000},
 	} {
@@ -126,7 +129,7 @@ func TestParseStart(t *testing.T) {
 			t.Errorf("parseStart(%q) = %+v, %v; want %+v", in, got, err, want)
 		}
 	}
-	for _, in := range []string{"", "x", "1.5", "@", "@soon", "--1"} {
+	for _, in := range []string{"", "x", "1.5", "@", "@soon", "@5", "--1"} {
 		if got, err := parseStart(in, now); err == nil {
 			t.Errorf("parseStart(%q) = %+v; want an error", in, got)
 		}
@@ -163,7 +166,7 @@ func TestWriteTable(t *testing.T) {
 func TestHostileNames(t *testing.T) {
 	for _, name := range []string{"x\t$(exit 7)", "a\x1b[2J\a\nfake", "it's \\ \n'; exit 7; '", "\u202e`exit 7`", "\xff$HOME"} {
 		var out strings.Builder
-		failure{Message: name}.print(&out, false)
+		failure{Message: name}.print(newTextWriter(&out), false)
 		err := errors.Join(writeTable(&out, []string{"GROUP"}, [][]string{{name}}), printGroupNames(&out, []client.GroupSummary{{Group: name}}))
 		if err != nil || strings.ContainsAny(out.String(), "\x1b\a") {
 			t.Errorf("printed %q (%v)", out.String(), err)

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -29,6 +30,10 @@ func newTopicAlter() *cobra.Command {
 		Use:   "alter TOPIC...",
 		Short: "Add partitions to topics, and change their configs or replication factor",
 		Long: `Add partitions to topics, and change their configs or replication factor.
+
+New partitions change the partition to which producers send each key, so a key's records are no
+longer in order. In a compacted topic, the old values then stay for ever, because tombstones go to
+another partition. The command therefore prompts if a compacted topic has records.
 
 --replication-factor adds or removes replicas of one topic, and cannot be combined with other changes.
 Nothing moves if there are too few brokers or too little space. With -1, the topic follows the
@@ -73,31 +78,25 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	if cmd.Flags().Changed("partitions") && c.partitions < 1 {
 		return usagef("--partitions: want a number above 0")
 	}
-	configChanges := client.ConfigChanges(set, c.unset)
+	alteration := client.TopicAlteration{Partitions: c.partitions, Set: set, Unset: c.unset}
 	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {
-		rejected, err := client.AlterTopicConfigs(ctx, adm, topics, set, c.unset, true)
-		if err != nil || !warnOfTopicDeletions(ctx, adm, w, topics, rejected, configChanges) {
-			return "", err
-		}
-		return deletingChangePrompt, nil
+		return describeAlteration(ctx, adm, w, topics, alteration, isInScript(cmd) && !c.consent.dryRun)
 	}
-	if len(configChanges) > 0 {
-		if err := c.consent.confirmOnCluster(cmd, &c.conn, describeLoss); err != nil {
+	if c.partitions > 0 || client.AffectsRetention(client.ConfigChanges(set, c.unset)) {
+		if c.consent.dryRun {
+			_, err = c.conn.bindDescriber(cmd.Context(), describeLoss)(cmd.ErrOrStderr())
+		} else {
+			err = c.consent.requireOnCluster(cmd, &c.conn, describeLoss)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	failed, warnings := map[string]error{}, map[string]string{}
-	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		if len(configChanges) > 0 {
-			if failed, err = client.AlterTopicConfigs(ctx, adm, topics, set, c.unset,
-				c.consent.dryRun); err != nil {
-				return err
-			}
-			if c.consent.dryRun {
-				warnOfTopicDeletions(ctx, adm, cmd.ErrOrStderr(), topics, failed, configChanges)
-			}
-		}
-		return c.addPartitions(ctx, adm, topics, failed, warnings)
+	var failed map[string]error
+	var warnings map[string]string
+	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
+		failed, warnings, err = alteration.Execute(ctx, adm, topics, c.consent.dryRun)
+		return err
 	})
 	if err != nil {
 		return err
@@ -115,17 +114,30 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	return changes.print(cmd, c.format, "altered")
 }
 
-// warnOfTopicDeletions calls warnOfDeletions for each topic whose changes are not rejected, and reports whether any had a warning.
-func warnOfTopicDeletions(ctx context.Context, adm client.Client, w io.Writer, topics []string, rejected map[string]error,
-	changes []client.ConfigChange,
-) (hasWarned bool) {
-	for _, topic := range topics {
-		r := client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: topic}
-		if rejected[topic] == nil && warnOfDeletions(ctx, adm, w, r, changes) {
-			hasWarned = true
+// describeAlteration writes what the new configs would delete and what the new partitions would strand, and returns the prompt.
+// See warnOfDeletions for skipEmpty.
+func describeAlteration(ctx context.Context, adm client.Client, w io.Writer, topics []string, alteration client.TopicAlteration,
+	skipEmpty bool,
+) (prompt string, err error) {
+	rejected, _, err := alteration.Execute(ctx, adm, topics, true)
+	if err != nil {
+		return "", err
+	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return rejected[topic] != nil })
+	if warnOfTopicDeletions(ctx, adm, w, topics, client.ConfigChanges(alteration.Set, alteration.Unset), skipEmpty) {
+		prompt = deletingChangePrompt
+	}
+	if alteration.Partitions == 0 || len(topics) == 0 {
+		return prompt, nil
+	}
+	plans, err := adm.PlanPartitionGrowth(ctx, alteration.Partitions, topics...)
+	for _, plan := range plans {
+		if plan.Consequence != "" {
+			fmt.Fprintln(w, "Warning:", plan.Consequence)
+			prompt = cmp.Or(prompt, "Add the partitions, and move keys away from their old values?")
 		}
 	}
-	return hasWarned
+	return prompt, err
 }
 
 // changeFactor changes the replication factor, or cancels that change.
@@ -143,39 +155,4 @@ func (c *topicAlter) changeFactor(cmd *cobra.Command, topics []string) error {
 		done = o.Topic + " has the default replication factor"
 	}
 	return o.run(cmd, "the replication factor change of "+o.Topic, done)
-}
-
-// addPartitions increases the partition count of each topic that is not in failed, and adds the broker's errors to
-// failed and its messages to warnings.
-func (c *topicAlter) addPartitions(ctx context.Context, adm client.Client, topics []string,
-	failed map[string]error, warnings map[string]string,
-) error {
-	if c.partitions == 0 {
-		return nil
-	}
-	var list []string
-	for _, t := range topics {
-		if failed[t] == nil {
-			list = append(list, t)
-		}
-	}
-	if len(list) == 0 {
-		return nil
-	}
-	update := adm.UpdatePartitions
-	if c.consent.dryRun {
-		update = adm.ValidateUpdatePartitions
-	}
-	responses, err := update(ctx, int(c.partitions), list...)
-	if err != nil {
-		return err
-	}
-	for _, r := range responses.Sorted() {
-		if r.Err != nil {
-			failed[r.Topic] = client.WithMessage(r.Err, r.ErrMessage)
-		} else {
-			warnings[r.Topic] = r.ErrMessage
-		}
-	}
-	return nil
 }

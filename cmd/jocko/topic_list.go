@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -28,7 +27,7 @@ func newTopicList() *cobra.Command {
 			if len(args) > 0 {
 				pattern = args[0]
 			}
-			if _, err := path.Match(pattern, ""); err != nil {
+			if err := client.CheckPattern(pattern); err != nil {
 				return usagef("PATTERN %q: %w", pattern, err)
 			}
 			if long || format.json() {

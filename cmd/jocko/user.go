@@ -36,7 +36,7 @@ func (c userChange) print(cmd *cobra.Command, format outputFormat, participle st
 	if format.json() {
 		return writeJSON(cmd.OutOrStdout(), c)
 	}
-	text := c.User + " " + describeResult(c.Result, participle) + "\n"
+	text := oneLine(c.User) + " " + describeResult(c.Result, participle) + "\n"
 	if c.Password != "" {
 		text += "password: " + c.Password + "\n"
 	}

@@ -22,9 +22,6 @@ const (
 	defaultWatchInterval = 2 * time.Second
 	// minWatchInterval keeps a typing error from flooding the cluster with requests.
 	minWatchInterval = 100 * time.Millisecond
-
-	// clearScreen moves the cursor to the top left corner and erases the screen.
-	clearScreen = "\x1b[H\x1b[2J"
 )
 
 // watchState holds the flags of --watch, and the client that its refreshes share.
