@@ -121,13 +121,9 @@ config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl
 	}
 }
 
-// TestChartServiceMonitor checks that the monitor scrapes each broker through exactly one Service.
-func TestChartServiceMonitor(t *testing.T) {
-	requirePrograms(t, "helm")
-	text, err := render(t, ownSecret, `
-external: {enabled: true, allowUnauthenticated: true, host: "kafka-{id}"}
-config: {admin.ssl.enable: true}
-serviceMonitor: {enabled: true, labels: {release: prometheus}, endpoint: {interval: 10s, relabelings: [{action: keep}]}}`)
+// renderByKind returns the objects that the chart has with these values.
+func renderByKind(t *testing.T, values string) map[any][]object {
+	text, err := render(t, ownSecret, values)
 	must(t, err)
 	file := t.TempDir() + "/objects.yaml"
 	writeFile(t, file, text, 0o600)
@@ -135,6 +131,55 @@ serviceMonitor: {enabled: true, labels: {release: prometheus}, endpoint: {interv
 	for _, doc := range documents(t, file) {
 		byKind[doc["kind"]] = append(byKind[doc["kind"]], doc)
 	}
+	return byKind
+}
+
+// A port that gives access to records without a login admits only the release's namespace, unless the values say otherwise.
+func TestChartDefaultNetworkPolicy(t *testing.T) {
+	requirePrograms(t, "helm")
+	const own, all, named = "[map[podSelector:map[]]]", "<nil>", "[map[namespaceSelector:map[]]]"
+	for values, want := range map[string][]string{ // the sources of the ports 9092 and 9680
+		"{}":                             {own, all},
+		"networkPolicy: {enabled: true}": {own, all},
+		"config: {console.enable: true}": {own, own},
+		"tls: {enabled: true, existingSecret: tls, clientAuth: requested}":              {own, all},
+		"networkPolicy: {enabled: true, clients: [{namespaceSelector: {}}]}":            {named, all},
+		"tls: {enabled: true, existingSecret: tls, clientAuth: required}":               nil,
+		"sasl: {enabled: true, admin: {existingSecret: admin}}":                         nil,
+		"{networkPolicy: {allowUnauthenticated: true}, config: {console.enable: true}}": nil,
+	} {
+		var got []string
+		for _, policy := range renderByKind(t, values)["NetworkPolicy"] {
+			for _, rule := range at(t, policy, "spec", "ingress").([]any)[1:] {
+				got = append(got, fmt.Sprint(rule.(object)["from"]))
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s admits %v, want %v", values, got, want)
+		}
+	}
+}
+
+// Argo CD renders the chart without access to the cluster, so its hook must skip the decommissioned brokers.
+func TestChartHookWithoutCluster(t *testing.T) {
+	requirePrograms(t, "helm")
+	for values, id := range map[string]int{"{}": 3, "decommissioned: [4, 3]": 5, "decommissioned: [4]": 3} {
+		maps := renderByKind(t, values)["ConfigMap"]
+		hook := at(t, maps[len(maps)-1], "metadata")
+		if at(t, hook, "name") != fmt.Sprintf("jocko-%d-must-be-decommissioned-first", id) ||
+			at(t, hook, "annotations", "helm.sh/hook") != "pre-rollback,pre-upgrade" {
+			t.Errorf("%s has the hook %v, want one for broker %d", values, hook, id)
+		}
+	}
+}
+
+// TestChartServiceMonitor checks that the monitor scrapes each broker through exactly one Service.
+func TestChartServiceMonitor(t *testing.T) {
+	requirePrograms(t, "helm")
+	byKind := renderByKind(t, `
+external: {enabled: true, allowUnauthenticated: true, host: "kafka-{id}"}
+config: {admin.ssl.enable: true}
+serviceMonitor: {enabled: true, labels: {release: prometheus}, endpoint: {interval: 10s, relabelings: [{action: keep}]}}`)
 	monitor := byKind["ServiceMonitor"][0]
 	at(t, monitor, "metadata", "labels", "release")
 	endpoint := at(t, monitor, "spec", "endpoints", 0)
@@ -174,6 +219,7 @@ func TestChart(t *testing.T) {
 	k := startKubernetes(t, dir)
 	t.Run("objects", func(t *testing.T) { testObjects(t, k.newNamespace(t, "objects")) })
 	t.Run("secrets", func(t *testing.T) { testSecrets(t, &namespace{kubernetes: k, t: t, name: "secrets"}) })
+	t.Run("rollback", func(t *testing.T) { testRollback(t, k.newNamespace(t, "rollback")) })
 	t.Run("scaling", func(t *testing.T) { testScaling(t, k.newNamespace(t, "scaling")) })
 	t.Run("racks", func(t *testing.T) { testRacks(t, k.newNamespace(t, "racks")) })
 	t.Run("security", func(t *testing.T) { testSecurity(t, k.newNamespace(t, "security")) })
@@ -406,6 +452,35 @@ func testSecrets(t *testing.T, n *namespace) {
 	wantError(t, err, "Secret jocko-cluster is missing")
 }
 
+// testRollback checks which rollbacks may change the number of brokers.
+func testRollback(t *testing.T, n *namespace) {
+	wantReplicas := func(want int) {
+		t.Helper()
+		if got := get[struct{ Spec struct{ Replicas int } }](n, "statefulsets/jocko").Spec.Replicas; got != want {
+			t.Errorf("the StatefulSet has %d replicas, want %d", got, want)
+		}
+	}
+	for _, values := range []string{
+		"replicas: 4", "{replicas: 3, decommissioned: [3]}", "replicas: 4", "{replicas: 4, image: {tag: next}}",
+	} {
+		_, err := n.upgrade(values)
+		must(t, err)
+	}
+	for range 2 { // Broker 3 has data again, although the second revision lists it as decommissioned.
+		_, err := n.helm("rollback", "jocko", "2")
+		wantError(t, err, "jocko-3-must-be-decommissioned-first")
+		wantReplicas(4)
+	}
+	for _, revision := range []string{"3", "4"} {
+		_, err := n.helm("rollback", "jocko", revision)
+		must(t, err)
+		wantReplicas(4)
+	}
+	_, err := n.upgrade("replicas: 5")
+	must(t, err)
+	wantReplicas(5)
+}
+
 // testScaling grows a single broker into a cluster, restarts it and shrinks it.
 func testScaling(t *testing.T, n *namespace) {
 	const config = "config: {auto.balance.delay.ms: 1000}"
@@ -430,7 +505,18 @@ func testScaling(t *testing.T, n *namespace) {
 
 	_, err := n.upgrade(config, changed, "replicas: 3")
 	wantError(t, err, "would remove broker 3")
-	mustOutput(t, jocko("broker", "decommission", "3", "--shorten-retention", "--timeout=1m"))
+	_, err = n.helm("rollback", "jocko", "1")
+	wantError(t, err, "jocko-1-must-be-decommissioned-first")
+	// Helm leaves a rejected rollback pending, and accepts no upgrade until a rollback to the deployed revision.
+	first = n.pods["jocko-0"]
+	_, err = n.helm("rollback", "jocko", "3")
+	must(t, err)
+	n.awaitRollout()
+	n.wantBrokers(jocko, 4)
+	if n.pods["jocko-0"] != first {
+		t.Error("the rollback to the deployed revision restarted a broker")
+	}
+	mustOutput(t, jocko("broker", "decommission", "3", "--shorten-retention", "--yes", "--timeout=1m"))
 	_, err = n.helm("upgrade", "jocko", chart, "--reuse-values", "--set=replicas=3", "--set=decommissioned={3}")
 	must(t, err)
 	n.awaitRollout()

@@ -170,10 +170,10 @@ func (p *process) stop(t *testing.T) {
 // cli returns a jocko command with the given arguments.
 type cli func(args ...string) *exec.Cmd
 
-// produce writes one record.
+// produce writes one record as plain text, even if the topic has a schema.
 func (c cli) produce(t *testing.T, topic, value string) {
 	t.Helper()
-	cmd := c("produce", topic, "--timeout=1m", "--delivery-timeout=3m")
+	cmd := c("produce", topic, "--value-format=none", "--timeout=1m", "--delivery-timeout=3m")
 	cmd.Stdin = strings.NewReader(value)
 	mustOutput(t, cmd)
 }

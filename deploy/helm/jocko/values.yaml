@@ -87,9 +87,12 @@ racks:
   enabled: false
 
 # Accept inter-node traffic only from the brokers. Each list holds NetworkPolicy peers, such as
-# {namespaceSelector: {matchLabels: {team: orders}}}. An empty list allows every source.
+# {namespaceSelector: {matchLabels: {team: orders}}}. An empty list allows every source that must log in.
 networkPolicy:
   enabled: false
+  # Even if enabled is false, a port on which clients do not log in admits only the release's namespace, unless a list
+  # below names its sources. This lifts that restriction.
+  allowUnauthenticated: false
   # Sources of the ports 9092 and 8081.
   clients: []
   # Sources of port 9680: metrics, health checks and the web console.

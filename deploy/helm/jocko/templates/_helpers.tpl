@@ -34,6 +34,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ if and .Values.sasl.enabled (join "," .Values.sasl.mechanisms | contains "SCRAM") }}true{{ end }}
 {{- end -}}
 
+{{/* Not empty if clients do not log in, and the values name no clients, so that only the release's namespace is admitted. */}}
+{{- define "jocko.admitsOnlyNamespace" -}}
+{{- $hasLogin := or .Values.sasl.enabled (eq .Values.tls.clientAuth "required") -}}
+{{- $hasOtherClients := or .Values.networkPolicy.clients .Values.networkPolicy.allowUnauthenticated .Values.external.enabled -}}
+{{ if not (or $hasLogin $hasOtherClients) }}true{{ end }}
+{{- end -}}
+
 {{- define "jocko.clusterSecret" -}}
 {{ .Values.clusterSecret.existingSecret | default (printf "%s-cluster" (include "jocko.name" .)) }}
 {{- end -}}

@@ -1,4 +1,13 @@
-{{- if .Values.networkPolicy.enabled -}}
+{{- $clients := .Values.networkPolicy.clients -}}
+{{- $monitoring := .Values.networkPolicy.monitoring -}}
+{{- $ownNamespace := list (dict "podSelector" dict) -}}
+{{- if include "jocko.admitsOnlyNamespace" . }}{{ $clients = $ownNamespace }}{{ end -}}
+{{- /* Metrics stay open to a Prometheus in another namespace, unless their port also has a console without a login. */ -}}
+{{- $hasConsole := eq (dig "console.enable" "" (.Values.config | default dict) | toString) "true" -}}
+{{- if and $hasConsole (not $monitoring) (not .Values.sasl.enabled) (not .Values.networkPolicy.allowUnauthenticated) -}}
+  {{- $monitoring = $ownNamespace -}}
+{{- end -}}
+{{- if or .Values.networkPolicy.enabled $clients $monitoring -}}
 # Outgoing traffic is not restricted, because the brokers need DNS and may need an identity provider.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -17,11 +26,11 @@ spec:
         - podSelector:
             matchLabels: {{- include "jocko.selector" . | nindent 14 }}
     - ports: [{port: 9092}{{ if .Values.schemaRegistry.enabled }}, {port: 8081}{{ end }}]
-      {{- with .Values.networkPolicy.clients }}
+      {{- with $clients }}
       from: {{ toJson . }}
       {{- end }}
     - ports: [{port: 9680}]
-      {{- with .Values.networkPolicy.monitoring }}
+      {{- with $monitoring }}
       from: {{ toJson . }}
       {{- end }}
     {{- if .Values.external.enabled }}
