@@ -164,7 +164,9 @@ func TestChartDefaultNetworkPolicy(t *testing.T) {
 func TestChartHookWithoutCluster(t *testing.T) {
 	requirePrograms(t, "helm")
 	for values, id := range map[string]int{"{}": 3, "decommissioned: [4, 3]": 5, "decommissioned: [4]": 3} {
-		maps := renderByKind(t, values)["ConfigMap"]
+		maps := slices.DeleteFunc(renderByKind(t, values)["ConfigMap"], func(m object) bool {
+			return !strings.HasSuffix(at(t, m, "metadata", "name").(string), "-must-be-decommissioned-first")
+		})
 		hook := at(t, maps[len(maps)-1], "metadata")
 		if at(t, hook, "name") != fmt.Sprintf("jocko-%d-must-be-decommissioned-first", id) ||
 			at(t, hook, "annotations", "helm.sh/hook") != "pre-rollback,pre-upgrade" {
@@ -220,6 +222,7 @@ func TestChart(t *testing.T) {
 	t.Run("objects", func(t *testing.T) { testObjects(t, k.newNamespace(t, "objects")) })
 	t.Run("secrets", func(t *testing.T) { testSecrets(t, &namespace{kubernetes: k, t: t, name: "secrets"}) })
 	t.Run("rollback", func(t *testing.T) { testRollback(t, k.newNamespace(t, "rollback")) })
+	t.Run("omission", func(t *testing.T) { testOmittedSecurity(t, k.newNamespace(t, "omission")) })
 	t.Run("scaling", func(t *testing.T) { testScaling(t, k.newNamespace(t, "scaling")) })
 	t.Run("racks", func(t *testing.T) { testRacks(t, k.newNamespace(t, "racks")) })
 	t.Run("security", func(t *testing.T) { testSecurity(t, k.newNamespace(t, "security")) })
@@ -479,6 +482,43 @@ func testRollback(t *testing.T, n *namespace) {
 	_, err := n.upgrade("replicas: 5")
 	must(t, err)
 	wantReplicas(5)
+}
+
+// testOmittedSecurity checks that only an explicit value turns SASL or TLS off.
+func testOmittedSecurity(t *testing.T, n *namespace) {
+	const sasl, tls = "sasl: {enabled: true, admin: {existingSecret: admin}}", "tls: {enabled: true, existingSecret: tls}"
+	// syncHook creates a feature's hook, as Argo CD does before it applies a rendering.
+	syncHook := func(feature, values string) error {
+		name := "jocko-" + feature + "-enabled-must-be-set"
+		for _, hook := range renderByKind(t, values)["ConfigMap"] {
+			if meta := hook["metadata"].(object); meta["name"] == name && meta["annotations"] != nil {
+				delete(meta, "namespace")
+				_ = n.call("POST", n.path("configmaps"), hook, nil) // The update decides if the name exists.
+				if err := n.call("PUT", n.path("configmaps/"+name), hook, nil); err != nil {
+					return err
+				}
+				return n.call("DELETE", n.path("configmaps/"+name), nil, nil)
+			}
+		}
+		return nil
+	}
+	for _, values := range [][]string{{"replicas: 3"}, {"replicas: 4"}, {"replicas: 4", sasl, tls}} {
+		_, err := n.upgrade(values...)
+		must(t, err)
+	}
+	for feature, other := range map[string]string{"sasl": tls, "tls": sasl} {
+		_, err := n.upgrade("replicas: 4", other)
+		wantError(t, err, "the values lack "+feature+".enabled")
+		wantError(t, syncHook(feature, other), "immutable")
+		must(t, syncHook(feature, feature+": {enabled: false}"))
+	}
+	_, err := n.helm("upgrade", "jocko", chart, "--reuse-values", "--set=image.tag=next")
+	must(t, err)
+	for _, values := range []string{"{sasl: {enabled: false}, tls: {enabled: false}}", "{}"} {
+		_, err = n.upgrade("replicas: 4", values)
+		must(t, err)
+	}
+	must(t, syncHook("sasl", "{}"))
 }
 
 // testScaling grows a single broker into a cluster, restarts it and shrinks it.

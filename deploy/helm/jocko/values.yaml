@@ -25,7 +25,8 @@ clusterSecret:
 
 # TLS on the client listeners.
 tls:
-  enabled: false
+  # Off unless it is true. Once it has been true, an upgrade must set it to true or false.
+  enabled:
   # Secret with the keys tls.crt and tls.key, and ca.crt if clientAuth is not none. Renewal needs no restart.
   existingSecret: ""
   # Whether clients must present a certificate: none, requested or required.
@@ -33,7 +34,8 @@ tls:
 
 # SASL authentication on the client listeners.
 sasl:
-  enabled: false
+  # Off unless it is true. Once it has been true, an upgrade must set it to true or false.
+  enabled:
   # PLAIN and OAUTHBEARER also need settings in config or extraEnv.
   mechanisms: [SCRAM-SHA-256, SCRAM-SHA-512]
   # The first SCRAM user, which is created if the cluster has none.
