@@ -84,8 +84,10 @@ type Options struct {
 
 	NewID func() protocol.UUID
 	// Now reads the wall clock.
-	Now    func() time.Time
-	Logger *slog.Logger
+	Now func() time.Time
+	// ExpiryTime is the time by which the records of tiered topics expire.
+	ExpiryTime timing.ExpiryTime
+	Logger     *slog.Logger
 	// Changes is the log of administrative changes. It receives each ACL and each topic that a restore brings back.
 	Changes *slog.Logger
 }

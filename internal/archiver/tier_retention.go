@@ -34,7 +34,7 @@ func (w *chainWriter) expire(ctx context.Context, limits replica.TierConfig) err
 		return nil
 	}
 	chain := remote.Chain
-	cutoffMs := a.Now().UnixMilli() - limits.RetentionAge.Milliseconds()
+	cutoffMs := a.ExpiryTime(limits.RetentionAge).UnixMilli() - limits.RetentionAge.Milliseconds()
 	exceedsAge := limits.RetentionAge >= 0 && cutoffMs-chain.FirstTimestamp > limits.RetentionAge.Milliseconds()/retentionSlackDivisor
 	exceedsSize := limits.RetentionBytes >= 0 && chain.Bytes-limits.RetentionBytes > limits.RetentionBytes/retentionSlackDivisor
 	// A small limit stays exceeded after a search, because only whole blocks are deleted.

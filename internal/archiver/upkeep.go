@@ -142,7 +142,8 @@ func (w *chainWriter) expireLocal(ctx context.Context, log *commitlog.Log) error
 		return err
 	}
 	// Records expire in offset order, so an evicted record that is still retained keeps the local ones too.
-	if byAge > start && a.Now().UnixMilli()-w.replica.DescribeEviction(log).MaxTimestamp > limits.RetentionAge.Milliseconds() {
+	nowMs := a.ExpiryTime(limits.RetentionAge).UnixMilli()
+	if byAge > start && nowMs-w.replica.DescribeEviction(log).MaxTimestamp > limits.RetentionAge.Milliseconds() {
 		start = byAge
 	}
 	if start > w.replica.Start() {

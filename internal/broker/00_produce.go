@@ -224,6 +224,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 		}
 		return err
 	}
+	p.b.Clock.Witness(now, record.Batch(data.Records).BaseTimestamp()) // LogAppendTime has left this timestamp unchanged
 	response.BaseOffset, response.LogAppendTimeMs, response.LogStartOffset = int64(a.First), a.AppendTime,
 		int64(a.LogStart)
 	if p.request.Acks == -1 && !a.Committed || p.request.Acks == 1 && (a.Unflushed || a.Unconfirmed) {

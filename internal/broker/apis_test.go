@@ -34,7 +34,8 @@ func init() {
 		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage,
 		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry,
 		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents, protocol.DeclareSettings,
-		protocol.UploadPartitions, protocol.InspectRestore, protocol.CommitTiers, protocol.InspectTier, protocol.ReadPositions, protocol.HoldCommits)
+		protocol.UploadPartitions, protocol.InspectRestore, protocol.CommitTiers, protocol.InspectTier, protocol.ReadPositions, protocol.HoldCommits,
+		protocol.ReadClock)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

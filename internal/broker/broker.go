@@ -40,6 +40,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
 	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Options configures a Broker.
@@ -74,8 +75,9 @@ type Options struct {
 	MaxSessionBytes  int            // fetch.session.memory.max.bytes
 	Metrics          *metrics.Metrics
 	Logger           *slog.Logger
-	LogLevel         func() string    // Kafka's name for the root logger's level
-	Now              func() time.Time // wall clock
+	LogLevel         func() string       // Kafka's name for the root logger's level
+	Now              func() time.Time    // wall clock
+	Clock            *timing.ExpiryClock // learns the timestamps of produced records
 	NewID            func() protocol.UUID
 	Rand             *rand.Rand // generates fetch session IDs; must be safe for concurrent use
 	Telemetry        *Forwarder // nil disables client telemetry

@@ -24,6 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -73,6 +74,7 @@ func newTestBroker(t *testing.T, records ...metadata.Record) *testBroker {
 		Quotas: quota.NewManager(time.Second, time.Second),
 		Store:  store, Config: cfg, Controller: controller.NewClient(transport, store, active, nil),
 		Replicas: replicas, Dirs: dirs, Metrics: m, Logger: logger, Now: time.Now, Outdated: o.outdated.Load,
+		Clock: timing.NewExpiryClock(time.Now, time.Time{}),
 	})
 	o.serve(m, logger)
 	return o

@@ -40,7 +40,7 @@ func (s *cleanFilter) apply(b record.Batch) (filterResult, error) {
 	var out filterResult
 	var unneeded, drop bool
 	horizon, has := b.DeleteHorizon()
-	s.expired = has && horizon <= s.now && s.mayPurge
+	s.expired = has && horizon <= s.purgeTime && s.mayPurge
 	control := b.IsControl()
 	if control {
 		var err error

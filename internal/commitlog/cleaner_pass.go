@@ -20,6 +20,8 @@ type cleanJob struct {
 	opt CleanerOptions
 	cfg LogConfig
 	now int64 // start time, in Unix ms
+	// purgeTime is the time with which delete horizons are compared. It is before now while a jump of the clock is unconfirmed.
+	purgeTime int64
 
 	truncations int64 // Log.truncations at the start
 
@@ -46,6 +48,7 @@ func newCleanJob(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *c
 	size := max(opt.IOBytes/int64(2*max(opt.Threads, 1)), minCleanBuffer)
 	j := &cleanJob{
 		ctx: ctx, c: c, log: l, opt: opt, cfg: l.Config(), now: l.env.nowMs(), truncations: l.truncations.Load(),
+		purgeTime: l.env.expiryMs(l.Config().DeleteRetention),
 		producers: make(map[record.ProducerID]producerLastWrite),
 		buf:       make([]byte, size), out: make([]byte, 0, size), pace: l.env.pacer.NewJob(),
 	}

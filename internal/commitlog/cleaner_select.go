@@ -65,7 +65,7 @@ func (l *Log) findDirtyPart() (cleanableRange, error) {
 	// The limit is read after the last stable offset. If the owner sets a limit in between, the range is then below that limit too.
 	below := l.cleanerLimits().Below
 	p.sources = slices.DeleteFunc(p.sources, func(s cleanSource) bool { return s.next > below })
-	now := l.env.nowMs()
+	now := l.env.expiryMs(cfg.MinCompactionLag)
 	dirty := 0
 	for dirty < len(p.sources) && p.sources[dirty].next <= p.from {
 		dirty++

@@ -61,6 +61,8 @@ type DirsOptions struct {
 
 	Now    func() time.Time // wall clock: time.Now
 	Logger *slog.Logger     // slog.Default()
+	// ExpiryTime is the time by which records, tombstones and producers expire. The default is Now.
+	ExpiryTime timing.ExpiryTime
 	// Rand generates directory IDs, directory name suffixes and segment jitter. It must be safe for concurrent use.
 	// The default is seeded by the runtime.
 	Rand *rand.Rand
@@ -98,6 +100,7 @@ func (o *DirsOptions) setDefaults() {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	o.ExpiryTime = o.ExpiryTime.OrWall(o.Now)
 	if o.Rand == nil {
 		o.Rand = newRuntimeRand()
 	}
@@ -497,7 +500,7 @@ func (d *logDir) expireProducers(context.Context) {
 			continue
 		}
 		l.mu.Lock()
-		l.producers.expire(d.env.nowMs() - d.env.producerExpiryMs.Load())
+		l.producers.expire(d.env.producerCutoffMs())
 		l.mu.Unlock()
 	}
 }

@@ -135,6 +135,15 @@ type env struct {
 
 func (e *env) nowMs() int64 { return e.now().UnixMilli() }
 
+// expiryMs returns the time with which to judge whether something has exceeded its retention.
+func (e *env) expiryMs(retention time.Duration) int64 { return e.opt.ExpiryTime(retention).UnixMilli() }
+
+// producerCutoffMs returns the time since which a producer must have written to be remembered.
+func (e *env) producerCutoffMs() int64 {
+	idleMs := e.producerExpiryMs.Load()
+	return e.expiryMs(time.Duration(idleMs)*time.Millisecond) - idleMs
+}
+
 // Counters holds the statistics of all logs since startup, for metrics and tests.
 type Counters struct {
 	Flushes       atomic.Int64 // fsyncs of .log files

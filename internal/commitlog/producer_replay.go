@@ -77,7 +77,7 @@ func (p *producerLoader) loadSnapshot(start, limit record.Offset) (record.Offset
 	snapshots := l.snapshots
 	logPath := l.path
 	l.mu.Unlock()
-	expired := l.env.nowMs() - l.env.producerExpiryMs.Load()
+	expired := l.env.producerCutoffMs()
 	for i := len(snapshots) - 1; i >= 0 && snapshots[i] >= start; i-- {
 		if snapshots[i] > limit {
 			continue

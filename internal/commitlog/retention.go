@@ -132,7 +132,7 @@ func (l *Log) mayHaveDeletableSegments(limits retentionLimits) bool {
 	}
 	return max(l.Start(), limits.start) > s.base || s.size == 0 || limits.bytes >= 0 ||
 		slices.ContainsFunc(l.segments, func(s *segment) bool { return !s.loaded && s.maxTimestamp < 0 }) ||
-		limits.age >= 0 && l.env.nowMs()-s.largestTimestamp() > limits.age.Milliseconds()
+		limits.age >= 0 && l.env.expiryMs(limits.age)-s.largestTimestamp() > limits.age.Milliseconds()
 }
 
 // loadTimestamps ensures that the segments from the log start offset on know their largest timestamps.
@@ -206,7 +206,7 @@ func (l *Log) exceedsRetentionBytesLocked(retained []*segment, limit int64) expi
 }
 
 func (l *Log) exceedsRetentionAgeLocked(age time.Duration) expiry {
-	now := l.env.nowMs()
+	now := l.env.expiryMs(age)
 	return func(s *segment, _ record.Offset) bool {
 		// A segment that has lost batches may have lost its time index too, so it waits for the next complete one.
 		newest := int64(record.NoTimestamp)

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Options configures a Runtime.
@@ -26,10 +27,11 @@ type Options struct {
 	CheckNotBeingCopied func() error
 	Store               *metadata.Store
 	// Log returns this broker's replica of a partition.
-	Log    func(index int32) (Log, error)
-	New    func(*Shard) StateMachine
-	Now    func() time.Time // wall clock
-	Logger *slog.Logger
+	Log        func(index int32) (Log, error)
+	New        func(*Shard) StateMachine
+	Now        func() time.Time  // wall clock
+	ExpiryTime timing.ExpiryTime // the default is Now
+	Logger     *slog.Logger
 	// Tenants, which may be nil, is notified of writes that are too large for the log.
 	Tenants *tenant.Ledger
 	// CommitTimeout is how long a response waits for its records to be replicated.

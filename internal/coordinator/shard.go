@@ -108,6 +108,11 @@ func (s *Shard) AfterCommit(effect func()) { s.effects = append(s.effects, effec
 // Now returns the wall-clock time.
 func (s *Shard) Now() time.Time { return s.options.Now() }
 
+// ExpiryTime returns the time with which to judge whether stored state has exceeded its retention.
+func (s *Shard) ExpiryTime(retention time.Duration) time.Time {
+	return s.options.ExpiryTime.OrWall(s.Now)(retention)
+}
+
 // post enqueues an operation.
 func (s *Shard) post(ctx context.Context, o *op) error {
 	o.owner = tenant.FromContext(ctx)

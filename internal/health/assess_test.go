@@ -145,7 +145,8 @@ func TestEveryKind(t *testing.T) {
 			t.Errorf("decoded %+v, want %+v", c.Faults, faults)
 		}
 		r := c.assess()
-		if (r.Status == Healthy) != (kind == RecordsLost || kind == MirrorPaused || kind == MirrorSkipped || kind == DeclaredDiffers) || strings.Contains(summarize(r), "%") {
+		isNotice := slices.Contains([]Kind{RecordsLost, MirrorPaused, MirrorSkipped, DeclaredDiffers, ClockUnconfirmed}, kind)
+		if (r.Status == Healthy) != isNotice || strings.Contains(summarize(r), "%") {
 			t.Errorf("%s: got %s: %s", kind, r.Status, summarize(r))
 		}
 		if got := DecodeReport(roundTrip(t, &protocol.DescribeClusterResponse{Health: r.Encode()}).Health); !reflect.DeepEqual(got, r) {

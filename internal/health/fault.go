@@ -42,6 +42,7 @@ const (
 	ClientLimit           Kind = "client-limit"         // a limit keeps rejecting or delaying a client
 	DeadLettersBlocked    Kind = "dead-letters-blocked" // so a share group's delivery will stop
 	RetentionHeld         Kind = "retention-held"       // until an operator ends it, so the disks fill up
+	ClockAhead            Kind = "clock-ahead"          // of the other nodes' clocks
 	MirrorSourceDown      Kind = "mirror-source-unavailable"
 	MirrorIncomplete      Kind = "mirror-incomplete" // a topic, a partition, offsets or ACLs are not copied
 	MirrorLagging         Kind = "mirror-lagging"
@@ -51,6 +52,7 @@ const (
 	DeclaredDiffers       Kind = "declared-resources-differ"
 	MirrorPaused          Kind = "mirror-paused"
 	MirrorSkipped         Kind = "mirror-skipped-records" // the source deleted them before they were copied
+	ClockUnconfirmed      Kind = "clock-unconfirmed"      // it has jumped ahead, or the broker was stopped for long
 	RecordsLost           Kind = "records-lost"           // the oldest files of a log were deleted, and no replica had their records
 )
 
@@ -179,6 +181,7 @@ var kindRules = []kindRule{
 		one: "%s cannot write the dead letters of a share group", many: "%s cannot write the dead letters of share groups",
 	},
 	{kind: RetentionHeld, status: Degraded, one: "retention is suspended, so no old records are deleted"},
+	{kind: ClockAhead, status: Degraded, one: "the clock of %s is ahead", many: "the clocks of %s are ahead"},
 	{kind: MirrorSourceDown, status: Degraded, one: "%s cannot use the source of a mirror", many: "%s cannot use the source of a mirror"},
 	{kind: MirrorIncomplete, status: Degraded, one: "a mirror does not copy everything"},
 	{kind: MirrorLagging, status: Degraded, one: "a mirror is behind its source, and is not catching up"},
@@ -188,6 +191,11 @@ var kindRules = []kindRule{
 	{kind: DeclaredDiffers, status: Healthy, one: "the cluster differs from its declared resources"},
 	{kind: MirrorPaused, status: Healthy, one: "a mirror is paused"},
 	{kind: MirrorSkipped, status: Healthy, one: "the source of a mirror deleted records before they were copied"},
+	{
+		kind: ClockUnconfirmed, status: Healthy,
+		one:  "retention on %s is delayed, because its clock has skipped ahead",
+		many: "retention on %s is delayed, because their clocks have skipped ahead",
+	},
 	{kind: RecordsLost, status: Healthy, one: "old records are lost, because their files on %s were deleted"},
 }
 

@@ -309,6 +309,9 @@ func (f *fetcher) copyResponse(ctx context.Context, resp *kmsg.FetchResponse, se
 				p.setSource(bounds{data.LogStartOffset, data.HighWatermark}, sentAt)
 				copied, err := p.copyBatches(ctx, data.RecordBatches, deadline, now)
 				f.copiedBytes.Add(int64(copied))
+				if copied > 0 {
+					f.Clock.Witness(now, record.Batch(data.RecordBatches).MaxTimestamp())
+				}
 				pause = max(pause, p.pending.Throttle)
 				if err != nil {
 					f.remove(p, err)

@@ -49,7 +49,8 @@ type Options struct {
 	// Dial opens a TCP connection to a source.
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	NewID  func() protocol.UUID
-	Now    func() time.Time // wall clock
+	Now    func() time.Time    // wall clock
+	Clock  *timing.ExpiryClock // learns the timestamps of copied records
 	Logger *slog.Logger
 	// Changes receives the changes that a mirror makes to topics and ACLs.
 	Changes *slog.Logger

@@ -16,7 +16,8 @@ func (n *Node) newArchiver(remote *remotelog.Reader) *archiver.Archiver {
 		OpenBucket: n.env.OpenBucket, DataDirs: append(config.Dirs(n.static), config.MetadataDir(n.static)),
 		Store: n.store, Config: n.brokerConfig, Replicas: n.replicas, Remote: remote, Pacer: n.dirs.Pacer(), Nodes: n.transport,
 		Controller: n.controller, ActiveController: n.controllerClient.Active,
-		NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger, Changes: cmp.Or(n.audit.changes, n.env.Logger),
+		NewID: n.newID, Now: n.env.Now, ExpiryTime: n.clock.Now,
+		Logger: n.env.Logger, Changes: cmp.Or(n.audit.changes, n.env.Logger),
 		CreateOffsetsTopic: func(ctx context.Context) error { return n.broker.CreateOffsetsTopic(ctx) },
 	})
 	a.Register(n.transport)

@@ -22,7 +22,7 @@ func (n *Node) newGroups() *group.Coordinator {
 	counts := new(metrics.Groups)
 	n.metrics.GroupCoordinator(counts, group.Kinds()...)
 	c := group.New(group.Options{
-		Store: n.store, NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger, Tenants: n.tenants,
+		Store: n.store, NewID: n.newID, Now: n.env.Now, ExpiryTime: n.clock.Now, Logger: n.env.Logger, Tenants: n.tenants,
 		Log:     n.internalLog(group.Topic),
 		Config:  n.current.Load,
 		Metrics: counts, Offsets: n.metrics.Offsets(n.measureLag), ShareState: n.shareState,
@@ -38,7 +38,7 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 		Log:           n.internalLog(txn.Topic),
 		NewProducerID: ids.Next,
 		WriteMarkers:  txn.NewMarkerClient(n.store, n.transport).Write,
-		Metrics:       n.metrics, Now: n.env.Now, Logger: n.env.Logger, Tenants: n.tenants,
+		Metrics:       n.metrics, Now: n.env.Now, ExpiryTime: n.clock.Now, Logger: n.env.Logger, Tenants: n.tenants,
 	})
 	n.transport.Handle(protocol.HoldCommits, c.HandleHoldCommits)
 	n.registerLoadMetrics("transaction", c.Runtime)

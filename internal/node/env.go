@@ -78,8 +78,8 @@ type Env struct {
 	// SkipControlledShutdown stops the node without transferring its partitions or its role in the metadata quorum. It
 	// is for a cluster whose nodes all stop at once.
 	SkipControlledShutdown bool
-	// ForgetsProtections keeps the node from remembering the configs that protect records and restrict access. It is for development
-	// and tests, whose options change from run to run. The protections of an earlier run without it still apply.
+	// ForgetsProtections keeps the node from remembering the configs that protect records and restrict access, and its trusted time. It is
+	// for development and tests, whose options change from run to run. The configs of an earlier run without it are still protected.
 	ForgetsProtections bool
 	// Observe, if not nil, exposes the node's metadata and replicas to a simulation. It is called once, before the
 	// first image is published, so it may subscribe.

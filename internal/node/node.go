@@ -44,6 +44,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
 	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // transport sends and receives inter-node RPCs.
@@ -72,6 +73,7 @@ type Node struct {
 	controllerClient *controller.Client // sends requests to the active controller
 	peers            *peers             // nil on a standalone node
 	generation       generation
+	clock            *timing.ExpiryClock
 	imported         importState
 	transport        transport
 	images           *deferredPublisher // feeds metadata images to replicas
@@ -214,6 +216,7 @@ func (n *Node) openLogs(comps *components) error {
 		Reserve:            config.DiskReserve(cfg),
 		Capacity:           config.LogDirCapacityBytes.In(cfg),
 		Now:                n.env.Now,
+		ExpiryTime:         n.clock.Now,
 		Rand:               n.random.dirs,
 		Logger:             n.env.Logger,
 		FlushTime:          n.metrics.Flush.Observe,

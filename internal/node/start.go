@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/remotelog"
@@ -21,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sharepartition"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // start starts the components in an order that guarantees the following:
@@ -55,6 +57,7 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.generation.load(n.env.FS, n.raftDir(), found.Image.ClusterID()); err != nil {
 		return err
 	}
+	n.clock = timing.NewExpiryClock(n.env.Now, n.loadTrustedTime())
 	n.setNotReady("broker is starting: opening logs")
 	if err := n.openLogs(comps); err != nil {
 		return err
@@ -244,12 +247,13 @@ func (n *Node) build(comps *components) {
 		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history, Registry: n.registry,
 		Authorizer: n.authorizer, FaultRules: n.env.Faults, Presence: n.env.Presence,
 		DescribeBackup: n.archiver.Describe, AwaitUploads: n.archiver.AwaitUploads,
-		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
+		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
 		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated, CheckHealth: monitor.Check,
 	})
 	n.broker.Register(n.transport)
+	n.transport.Handle(protocol.ReadClock, n.handleReadClock)
 	if n.replicating != nil {
 		n.replicating.Register(n.peers.transport)
 	}
@@ -303,6 +307,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	n.disks.Pass(ctx) // replicas must not start copying before the space is known
 	comps.add("disks", n.disks.Run, nil)
 	comps.add("repairs", n.repairs.Run, nil)
+	comps.add("clock", n.watchClock, nil)
 	comps.add("metadata scrubber", n.scrubMetadata, nil)
 	if n.peers != nil {
 		comps.add("replication", func(ctx context.Context) error {

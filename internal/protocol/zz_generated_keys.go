@@ -44,6 +44,7 @@ const (
 	DeleteRecords                         Key = 21
 	ReadPositions                         Key = 220
 	HoldCommits                           Key = 221
+	ReadClock                             Key = 222
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
 	AddPartitionsToTxn                    Key = 24
@@ -196,6 +197,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewReadPositionsRequest() }, func() Message { return NewReadPositionsResponse() }},
 	HoldCommits: {"HoldCommits", 0, 0, 0,
 		func() Message { return NewHoldCommitsRequest() }, func() Message { return NewHoldCommitsResponse() }},
+	ReadClock: {"ReadClock", 0, 0, 0,
+		func() Message { return NewReadClockRequest() }, func() Message { return NewReadClockResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,
 		func() Message { return NewInitProducerIdRequest() }, func() Message { return NewInitProducerIdResponse() }},
 	OffsetForLeaderEpoch: {"OffsetForLeaderEpoch", 2, 4, 4,

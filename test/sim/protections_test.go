@@ -52,11 +52,17 @@ func (c *Cluster) expectLedger(want int64) {
 	}
 }
 
+// skipTime leaves a stopped machine as if it had run for a time, so that it trusts its later clock.
+func (m *Machine) skipTime(d time.Duration) {
+	m.ClockSkew = d
+	chaos.Must(m.c.t, vfs.WriteAtomic(m.disk, trustedTimePath, []byte(time.Now().Add(d).Format(time.RFC3339))))
+}
+
 func TestForgottenLineStopsNode(t *testing.T) {
 	withLedger(t, 1, config.Map{retentionKey: "-1"}, func(t *testing.T, c *Cluster) {
 		m := c.Machines[0]
 		m.Stop()
-		m.ClockSkew = month
+		m.skipTime(month)
 		delete(m.Configs, retentionKey)
 		for range 2 { // as under a supervisor that restarts it
 			m.expectStartError("To keep the protection, add:\n  log.retention.ms=-1\nTo accept the default instead, add:\n  log.retention.ms=604800000")
@@ -203,7 +209,7 @@ func TestLostEndOfMetadataLog(t *testing.T) {
 				} else {
 					m.Kill()
 				}
-				m.ClockSkew = month
+				m.skipTime(month)
 				m.rewriteFile(t, "__raft/*.wal", func(b []byte) { b[bytes.LastIndex(b, []byte("315360000000"))] ^= 1 })
 				if isClean {
 					for range 2 {

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Topic is the internal topic that stores groups and their offsets.
@@ -23,12 +24,14 @@ const Topic = "__consumer_offsets"
 type Options struct {
 	Store *metadata.Store
 	// Log returns this broker's replica of a partition of Topic.
-	Log     func(partition int32) (coordinator.Log, error)
-	Config  func() *config.Broker // current broker config
-	NewID   func() protocol.UUID
-	Now     func() time.Time // wall clock
-	Logger  *slog.Logger
-	Tenants *tenant.Ledger // optional
+	Log    func(partition int32) (coordinator.Log, error)
+	Config func() *config.Broker // current broker config
+	NewID  func() protocol.UUID
+	Now    func() time.Time // wall clock
+	// ExpiryTime is the time by which offsets expire. The default is Now.
+	ExpiryTime timing.ExpiryTime
+	Logger     *slog.Logger
+	Tenants    *tenant.Ledger // optional
 	// Metrics is shared by all shards.
 	Metrics *metrics.Groups
 	// Offsets counts committed, deleted and expired offsets.
@@ -80,7 +83,7 @@ func New(o Options) *Coordinator {
 	c := &Coordinator{options: &o}
 	o.resolutions = &c.background
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
-		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger, Tenants: o.Tenants,
+		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, ExpiryTime: o.ExpiryTime, Logger: o.Logger, Tenants: o.Tenants,
 		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			return newStateMachine(sh, c.options)
 		},

@@ -33,7 +33,7 @@ func (m *StateMachine) expireOffsets(id string, limit int) (records []coordinato
 		return nil, 0
 	}
 	retention := config.OffsetsRetentionMinutes.In(m.options.Config())
-	now := m.sh.Now().UnixMilli()
+	now := m.sh.ExpiryTime(retention).UnixMilli()
 	kept := len(m.offsets.producers[id]) > 0
 	for p, o := range m.offsets.byGroup[id] {
 		if len(records) == limit {

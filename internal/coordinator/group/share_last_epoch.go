@@ -60,7 +60,7 @@ func (m *StateMachine) scheduleLastEpochExpiry() {
 // deleted groups do not accumulate.
 func (m *StateMachine) expireLastEpochs() []coordinator.Record {
 	retention := config.OffsetsRetentionMinutes.In(m.options.Config())
-	cutoff := m.sh.Now().Add(-retention).UnixMilli()
+	cutoff := m.sh.ExpiryTime(retention).Add(-retention).UnixMilli()
 	highest := m.lastEpochs[expiredGroups]
 	var tombstones []coordinator.Record
 	for _, id := range slices.Sorted(maps.Keys(m.lastEpochs)) {

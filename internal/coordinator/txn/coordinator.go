@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Topic is the internal topic that stores transaction state.
@@ -34,8 +35,9 @@ type Options struct {
 	// order. The error is nil if the marker is committed or the partition was deleted. It must return promptly once
 	// its context ends.
 	WriteMarkers func(context.Context, Markers) []error
-	Metrics      *metrics.Metrics // optional
-	Now          func() time.Time // wall clock
+	Metrics      *metrics.Metrics  // optional
+	Now          func() time.Time  // wall clock
+	ExpiryTime   timing.ExpiryTime // by which transactional IDs expire; the default is Now
 	Logger       *slog.Logger
 	Tenants      *tenant.Ledger // optional
 }
@@ -56,7 +58,7 @@ func New(o Options) *Coordinator {
 	c := &Coordinator{options: &o, machines: make(map[int32]*StateMachine)}
 	c.gauges.open = make(map[*transaction]int64)
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
-		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger, Tenants: o.Tenants,
+		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, ExpiryTime: o.ExpiryTime, Logger: o.Logger, Tenants: o.Tenants,
 		New:           func(sh *coordinator.Shard) coordinator.StateMachine { return newStateMachine(sh, c) },
 		CommitTimeout: func() time.Duration { return requestTimeout },
 	})

@@ -203,7 +203,8 @@ func (m *StateMachine) expireAfter(d time.Duration) {
 
 // expire deletes up to maxExpired IDs that have been idle for transactional.id.expiration.ms.
 func (m *StateMachine) expire() ([]coordinator.Record, error) {
-	limit := m.now().Add(-config.TransactionalIdExpirationMs.In(m.c.options.Config())).UnixMilli()
+	retention := config.TransactionalIdExpirationMs.In(m.c.options.Config())
+	limit := m.sh.ExpiryTime(retention).Add(-retention).UnixMilli()
 	var ids []string
 	for _, t := range m.byID {
 		if t.state.idle() && t.updateMs <= limit {

@@ -76,6 +76,10 @@ var adviceByKind = map[health.Kind]advice{
 		fix: "Raise the retention of each topic whose old records you need, and repeat any recent change that is missing. " +
 			"Then end the wait as the evidence says, before the disks fill up.",
 	},
+	health.ClockAhead: {check: "brokers", fix: "Synchronize the clocks of all nodes. The broker needs no restart."},
+	health.ClockUnconfirmed: {
+		check: "brokers", fix: "Check the broker's clock. If the clock is right, as after a long stop, retention catches up by itself.",
+	},
 	health.InternalTopicMissing: {
 		check: "partitions", fix: "Remove the cause that the evidence names. The topic is created when a client retries.",
 	},
