@@ -13,7 +13,7 @@ func TestLoad(t *testing.T) {
 			keys++
 		}
 	}
-	if keys != 106 {
-		t.Errorf("%d requests, want the 79 keys of the broker listener and 27 for inter-node RPC", keys)
+	if keys != 107 {
+		t.Errorf("%d requests, want the 79 keys of the broker listener and 28 for inter-node RPC", keys)
 	}
 }
