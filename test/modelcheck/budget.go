@@ -16,11 +16,13 @@ const (
 	unknown               // proposals whose response is lost
 	delays                // delayed fetch responses
 	swaps                 // restarts of broker 1 on its other volume, which is empty at first
+	outages               // power failures of all running brokers at once
+	stalls                // stalled disks that the controller reacts to
 	kinds
 )
 
 var kindNames = [kinds]string{
-	"records", "crashes", "stops", "fences", "shrinks", "elections", "unknown", "delays", "swaps",
+	"records", "crashes", "stops", "fences", "shrinks", "elections", "unknown", "delays", "swaps", "outages", "stalls",
 }
 
 func (b budget) remaining(k kind) int { return int(b >> (4 * k) & 15) }

@@ -75,6 +75,9 @@ func (m *model) isIdleFollower(s *state, id uint8) bool {
 func (m *model) isAbandonedLeader(s *state, id uint8) bool {
 	n, newest := &s.nodes[id], m.newest(s)
 	epoch := m.versions.all[n.version].leaderEpoch
+	if m.durable && n.flushed < n.end { // a flush may still advance its high watermark
+		return false
+	}
 	if newest.leader == id || newest.leaderEpoch == epoch || n.pending.isr != 0 || n.lost.isr != 0 ||
 		s.remaining.remaining(records) > 0 && m.leased(s, id) || m.disabled != (rules{}) || m.confirms(s, id, 0) {
 		return false

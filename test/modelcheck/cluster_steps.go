@@ -25,9 +25,23 @@ func electLeader(m *model, s *state, _, _ uint8) bool {
 	}
 	before := s.newest
 	m.callController(s, controllerRequest{kind: elect})
+	if s.newest == before && m.canCompareLogs(s) {
+		m.callController(s, controllerRequest{kind: electLongest, from: m.findLongestLog(s)})
+	}
 	if m.disabled.cleanElection && s.newest == before {
 		m.callController(s, controllerRequest{kind: electUnclean})
 	}
+	return s.newest != before
+}
+
+// reportStall has the controller move the leadership off a broker whose disk has stalled, and remove the broker from
+// the ISR. The stall itself needs no step, because no history has to include a flush.
+func reportStall(m *model, s *state, id, _ uint8) bool {
+	before := s.newest
+	if s.nodes[id].process != running || !s.remaining.spend(stalls) {
+		return false
+	}
+	m.callController(s, controllerRequest{kind: excludeStalled, from: id})
 	return s.newest != before
 }
 

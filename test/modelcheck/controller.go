@@ -32,6 +32,8 @@ const (
 	elect
 	electPreferred
 	electUnclean
+	electLongest
+	excludeStalled
 	assign
 	assignAsMove
 )
@@ -75,8 +77,7 @@ func (s *versions) decide(q controllerRequest) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	m, seen := q.request(img)
-	records, response, err := controller.Decide(seen, m, s.brokerConfig)
+	records, response, err := s.decideRecords(q, img)
 	if err != nil {
 		return reply{}, err
 	}
@@ -91,6 +92,15 @@ func (s *versions) decide(q controllerRequest) (reply, error) {
 	v := versionOf(next)
 	r.version, r.violation = s.number(v), v.violatedInvariant(&s.all[q.version].version, s.minISR)
 	return r, nil
+}
+
+// decideRecords returns the metadata records and the response for a request.
+func (s *versions) decideRecords(q controllerRequest, img *metadata.Image) ([]metadata.Record, protocol.Message, error) {
+	if q.kind == excludeStalled {
+		return s.all[q.version].excludeStalledReplica(q.from, s.minISR), nil, nil
+	}
+	m, seen := q.request(img)
+	return controller.Decide(seen, m, s.brokerConfig)
 }
 
 // request returns the protocol message and the image that the controller decides on. The image is altered if a rule
@@ -111,6 +121,8 @@ func (q controllerRequest) request(img *metadata.Image) (protocol.Message, *meta
 		return nil, img
 	case electPreferred, electUnclean:
 		return &protocol.ElectLeadersRequest{ElectionType: int8(q.kind - electPreferred)}, img
+	case electLongest:
+		return &protocol.ElectLeadersRequest{ElectionType: int8(electUnclean - electPreferred)}, rankFirst(img, q.from)
 	case assign, assignAsMove:
 		return q.assign(img, epoch)
 	}

@@ -27,6 +27,7 @@ func (m *model) checkInvariants(s *state) {
 			s.committed[o] = n.log[o]
 		}
 	}
+	m.checkCommittedStored(s)
 	newest := m.newest(s)
 	for id := range uint8(brokers) {
 		n := &s.nodes[id]
@@ -96,6 +97,20 @@ func (m *model) checkCommittedUnchanged(s *state, id uint8, log [maxRecords]uint
 	}
 }
 
+// checkCommittedStored checks that each committed record is in some log, even if no replica is electable.
+func (m *model) checkCommittedStored(s *state) {
+	for o, r := range s.committed {
+		isStored := r == 0
+		for id := range s.nodes {
+			n := &s.nodes[id]
+			isStored = isStored || n.log[o] == r || n.volumes.detached.log[o] == r
+		}
+		if !isStored {
+			m.fail("no broker has record %d, committed at offset %d", r, o)
+		}
+	}
+}
+
 // checkHasCommitted checks that an electable replica has all committed records.
 func (m *model) checkHasCommitted(s *state, id uint8) {
 	for o, r := range s.committed {
@@ -136,6 +151,9 @@ func (m *model) describe(s *state) string {
 	v := m.newest(s)
 	fmt.Fprintf(&b, "      controller: leader %d in epoch %d, ISR %v, ELR %v, partition epoch %d",
 		leaderID(v.leader), v.leaderEpoch, idsOf(v.isr), idsOf(v.elr), v.partitionEpoch)
+	if v.lastELR != 0 {
+		fmt.Fprintf(&b, ", last known ELR %v", idsOf(v.lastELR))
+	}
 	for id, broker := range v.brokers {
 		if broker.fenced {
 			fmt.Fprintf(&b, ", %d fenced", id+1)
@@ -164,6 +182,9 @@ func (m *model) describeNode(s *state, id uint8) string {
 		n.hw)
 	for _, e := range r.epochs.Entries {
 		out += fmt.Sprintf(" %d@%d", e.Epoch, e.Start)
+	}
+	if m.durable {
+		out += fmt.Sprintf("; flushed to %d", n.flushed)
 	}
 	if assigned := m.newest(s).assigned[id]; assigned != 0 || n.volumes.attached != 0 {
 		out += fmt.Sprintf("; on volume %d, assigned to %s", n.volumes.attached, [...]string{"0", "1", "none"}[assigned])

@@ -3,10 +3,12 @@
 //
 // Decisions are made by the production code: packages isr and epochs for the replicas, and controller.Decide for the
 // metadata. The checker encodes each broker's log and process in a few bytes (state), tries every enabled step
-// (model.steps), and merges equivalent states (model.canonicalize).
+// (model.steps), and merges equivalent states (model.canonicalize). Two decisions of the controller are
+// restated instead, in controller_restated.go.
 //
 // It checks these invariants:
 //   - A committed record keeps its offset on every broker that exposes it.
+//   - A committed record is in the log of some broker.
 //   - Every electable replica has all committed records, whichever volume its broker runs on.
 //   - A leader commits a record only once min.insync.replicas replicas have it.
 //   - The latest offset reported to clients never decreases.
@@ -15,10 +17,14 @@
 //   - Every truncation makes progress.
 //   - A replaced leader cannot confirm its leadership.
 //
+// In the durable mode, they must hold however many brokers lose power. Otherwise they hold only while fewer than
+// min.insync.replicas brokers do.
+//
 // Usage:
 //
 //	go run ./test/modelcheck                     default faults, up to 50 million states
 //	go run ./test/modelcheck -unknown 1 -stops 0 add a lost response, omit clean shutdowns
+//	go run ./test/modelcheck -durable -outages 1 add a power failure of all brokers, in the durable mode
 //	go run ./test/modelcheck -without doubt      print a counterexample with a rule disabled
 //
 // The rule names are in rules.go. The tests also have a model of the online backup, in backup_test.go.
@@ -50,7 +56,10 @@ func main() {
 			return nil
 		})
 	}
-	minISR := flag.Int("min-isr", 0, "min.insync.replicas; with 1, a crash can lose committed records (default 2)")
+	var topic topicConfig
+	flag.IntVar(&topic.minISR, "min-isr", 0,
+		"min.insync.replicas; with 1, a crash can lose committed records unless -durable is set (default 2)")
+	flag.BoolVar(&topic.durable, "durable", false, "acknowledge only flushed records, so that any number of brokers may crash")
 	var disabled rules
 	flag.Func("without", "protocol rule to disable", func(name string) error {
 		i := slices.IndexFunc(allRules, func(r rule) bool { return r.name == name })
@@ -58,12 +67,12 @@ func main() {
 			return errors.New("no such rule")
 		}
 		disabled, limits = allRules[i].disabled, allRules[i].limits
-		*minISR = allRules[i].minISR()
+		topic = allRules[i].topic()
 		return nil
 	})
 	flag.Parse()
 	debug.SetGCPercent(25)
-	m, first, err := newModel(limits, disabled, *minISR)
+	m, first, err := newModel(limits, disabled, topic)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -26,25 +26,32 @@ func (st step) String() string {
 	return fmt.Sprintf("broker %d %s", st.broker+1, description)
 }
 
+// topicConfig holds the configs of the partition's topic.
+type topicConfig struct {
+	minISR int // min.insync.replicas, or 0 for the default
+	// durable selects the durable mode, in which a replica acknowledges only the records that it has flushed.
+	durable bool
+}
+
 // model defines the steps. It is not safe for concurrent use.
 type model struct {
 	versions  *versions
 	limits    budget
 	disabled  rules
+	durable   bool
 	steps     []step
 	replicas  [brokers]replica
 	violation string // the invariant that the last step violated
 	tracing   bool   // keep epoch numbers stable while printing a trace
 }
 
-// newModel returns the model and its initial state, in which all brokers are in sync and the first leads. minISR
-// is min.insync.replicas, or 0 for the default.
-func newModel(limits budget, disabled rules, minISR int) (*model, state, error) {
-	all, err := newVersions(minISR)
+// newModel returns the model and its initial state, in which all brokers are in sync and the first leads.
+func newModel(limits budget, disabled rules, topic topicConfig) (*model, state, error) {
+	all, err := newVersions(topic.minISR)
 	if err != nil {
 		return nil, state{}, err
 	}
-	m := &model{versions: all, limits: limits, disabled: disabled}
+	m := &model{versions: all, limits: limits, disabled: disabled, durable: topic.durable && !disabled.durableMode}
 	first := version{leaderEpoch: 1, partitionEpoch: 1, isr: 0b111}
 	for id := range first.brokers {
 		first.brokers[id].epoch = 1
@@ -63,6 +70,9 @@ func newModel(limits budget, disabled rules, minISR int) (*model, state, error) 
 	}
 	m.steps = append(m.steps, step{description: "a leader is elected", do: electLeader, broker: brokers},
 		step{description: "the preferred leader is elected", do: electPreferredLeader, broker: brokers})
+	if limits.remaining(outages) > 0 {
+		m.addOutageSteps()
+	}
 	return m, s, nil
 }
 
@@ -76,6 +86,9 @@ func (m *model) addSteps(id uint8) {
 		}
 	}
 	add("appends a record", produce)
+	if m.durable {
+		add("flushes a record", flush)
+	}
 	add("fetches", fetch)
 	add("fetches, and the response is delayed", fetchDelayed)
 	add("applies the delayed response", deliver)
@@ -102,6 +115,9 @@ func (m *model) addSteps(id uint8) {
 	add("is fenced while down", fenceDead)
 	add("is fenced while alive", fenceLive)
 	add("is unfenced", unfenceBroker)
+	if m.limits.remaining(stalls) > 0 {
+		add("reports a stalled disk", reportStall)
+	}
 }
 
 // try applies a step to s. It returns false if the step is not enabled.

@@ -15,33 +15,33 @@ func TestInvariantsHold(t *testing.T) {
 		"a fence, a shrink and a delay":    budgetOf(records, fences, shrinks, delays),
 		"a fence, an election and a delay": budgetOf(records, records, fences, elections, delays),
 	} {
-		t.Run(name, func(t *testing.T) { checkAllStates(t, may, 0) })
+		t.Run(name, func(t *testing.T) { checkAllStates(t, may, topicConfig{}) })
 	}
 }
 
 // TestInvariantsHoldInLargerSpaces is TestInvariantsHold for the budgets with the most states.
 func TestInvariantsHoldInLargerSpaces(t *testing.T) {
 	tier.Integration(t)
-	t.Run("a crash and a stop", func(t *testing.T) { checkAllStates(t, budgetOf(records, crashes, stops), 0) })
-	t.Run("two fences and a shrink", func(t *testing.T) { checkAllStates(t, budgetOf(records, shrinks, fences, fences), 0) })
+	t.Run("a crash and a stop", func(t *testing.T) { checkAllStates(t, budgetOf(records, crashes, stops), topicConfig{}) })
+	t.Run("two fences and a shrink", func(t *testing.T) { checkAllStates(t, budgetOf(records, shrinks, fences, fences), topicConfig{}) })
 }
 
 // TestInvariantsHoldWithReplacedVolumes lets a volume be replaced and return. With min.insync.replicas=1, it can be
 // the only one that has a committed record.
 func TestInvariantsHoldWithReplacedVolumes(t *testing.T) {
-	t.Run("default", func(t *testing.T) { checkAllStates(t, budgetOf(records, swaps), 0) })
+	t.Run("default", func(t *testing.T) { checkAllStates(t, budgetOf(records, swaps), topicConfig{}) })
 	t.Run("one in sync", func(t *testing.T) {
 		tier.Integration(t)
-		checkAllStates(t, budgetOf(records, fences, fences, swaps, swaps), 1)
+		checkAllStates(t, budgetOf(records, fences, fences, swaps, swaps), topicConfig{minISR: 1})
 	})
 	t.Run("two in sync", func(t *testing.T) {
 		tier.Integration(t)
-		checkAllStates(t, budgetOf(records, fences, swaps, swaps), 2)
+		checkAllStates(t, budgetOf(records, fences, swaps, swaps), topicConfig{minISR: 2})
 	})
 }
 
-func checkAllStates(t *testing.T, may budget, minISR int) {
-	m, first, err := newModel(may, rules{}, minISR)
+func checkAllStates(t *testing.T, may budget, topic topicConfig) {
+	m, first, err := newModel(may, rules{}, topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 			if r.limits.remaining(swaps) > 0 { // its counterexample is several times as deep in the search
 				tier.Integration(t)
 			}
-			m, first, err := newModel(r.limits, r.disabled, r.minISR())
+			m, first, err := newModel(r.limits, r.disabled, r.topic())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -161,10 +161,28 @@ func (r *replica) advanceHighWatermark() {
 			}
 		}
 	}
+	end := r.acknowledgedEnd()
+	if r.m.disabled.leaderFlush {
+		end = r.end
+	}
 	before := r.hw
-	if l.AdvanceHighWatermark(&state, &r.disk, r.end, minISR, &r.rules) {
+	if l.AdvanceHighWatermark(&state, &r.disk, end, minISR, &r.rules) {
 		r.m.checkReplicaCount(r, before)
 	}
+}
+
+// acknowledgedEnd returns the end offset that the replica acknowledges, as Partition.acknowledgedEndLocked does.
+func (r *replica) acknowledgedEnd() record.Offset {
+	if r.m.durable {
+		return r.flushed
+	}
+	return r.end
+}
+
+// isReadyToFetch reports whether the follower may send its position, which acknowledges every record below it, as
+// Partition.NextFetch does.
+func (r *replica) isReadyToFetch() bool {
+	return r.acknowledgedEnd() == r.end || r.m.disabled.followerFlush
 }
 
 // fetchRequest returns the replica's next fetch.

@@ -22,6 +22,9 @@ type rules struct {
 	proposedConfirm bool
 	eligibleConfirm bool
 	directories     bool
+	leaderFlush     bool
+	followerFlush   bool
+	durableMode     bool
 }
 
 // A rule describes one protocol rule that can be disabled.
@@ -31,13 +34,21 @@ type rule struct {
 	limits            budget // events needed for a counterexample
 }
 
-// minISR returns the min.insync.replicas that a counterexample needs, or 0 for the default. With the default, a broker
-// that restarts on another volume is never the only candidate, so it loses its eligibility as after a crash.
-func (r rule) minISR() int {
-	if r.disabled.directories {
-		return 1
+// topic returns the configs that a counterexample needs.
+func (r rule) topic() topicConfig {
+	switch {
+	case r.disabled.directories:
+		// With the default min.insync.replicas, a broker that restarts on another volume is never the only candidate,
+		// so it loses its eligibility as after a crash.
+		return topicConfig{minISR: 1}
+	case r.disabled.leaderFlush:
+		// With the default min.insync.replicas, a follower has flushed each committed record, and the election waits
+		// for that follower.
+		return topicConfig{minISR: 1, durable: true}
+	case r.disabled.followerFlush, r.disabled.durableMode:
+		return topicConfig{durable: true}
 	}
-	return 0
+	return topicConfig{}
 }
 
 var allRules = []rule{
@@ -135,6 +146,21 @@ var allRules = []rule{
 		"directories", "a replica that is assigned to a replacement directory loses its eligibility",
 		rules{directories: true},
 		budgetOf(records, fences, fences, swaps, swaps),
+	},
+	{
+		"leader-flush", "in the durable mode, the high watermark does not pass the leader's flushed offset",
+		rules{leaderFlush: true},
+		budgetOf(records, outages, fences, fences),
+	},
+	{
+		"follower-flush", "in the durable mode, a follower reports its position only once it has flushed its log",
+		rules{followerFlush: true},
+		budgetOf(records, outages),
+	},
+	{
+		"durable-mode", "a topic that must survive a power failure of all brokers is in the durable mode",
+		rules{durableMode: true},
+		budgetOf(records, outages),
 	},
 }
 

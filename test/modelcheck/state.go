@@ -36,6 +36,7 @@ type node struct {
 	log     [maxRecords]uint8 // records by offset
 	end     uint8
 	hw      uint8
+	flushed uint8            // the offset below which a crash loses nothing; always 0 outside the durable mode
 	epochs  [maxEpochs]uint8 // leader epoch<<2 | start
 	volumes volumes
 
@@ -104,6 +105,7 @@ type disk struct {
 	records [maxRecords]uint8
 	end     record.Offset
 	hw      record.Offset
+	flushed record.Offset
 	epochs  epochs.Cache
 }
 
@@ -139,12 +141,14 @@ func (d *disk) truncate(to record.Offset) {
 		d.records[d.end] = 0
 	}
 	d.hw = min(d.hw, d.end)
+	d.flushed = min(d.flushed, d.end)
 	d.epochs.TruncateEnd(to)
 }
 
 // load reads the disk of a node into d.
 func (d *disk) load(n *node) {
 	d.records, d.end, d.hw = n.log, record.Offset(n.end), record.Offset(n.hw)
+	d.flushed = record.Offset(n.flushed)
 	d.epochs.Entries = d.epochs.Entries[:0]
 	for _, e := range n.epochs {
 		if e != 0 {
@@ -158,6 +162,7 @@ func (d *disk) load(n *node) {
 // save writes d back to a node.
 func (d *disk) save(n *node) {
 	n.log, n.end, n.hw = d.records, uint8(d.end), uint8(d.hw)
+	n.flushed = uint8(d.flushed)
 	n.epochs = [maxEpochs]uint8{}
 	for i, e := range d.epochs.Entries {
 		n.epochs[i] = uint8(e.Epoch)<<2 | uint8(e.Start)

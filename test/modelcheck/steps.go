@@ -60,7 +60,11 @@ func (m *model) fetch(s *state, id uint8) (a fetchResponse, ok bool) {
 		!m.leads(s, own.leader) || s.nodes[id].response.epoch == own.leaderEpoch {
 		return fetchResponse{}, false
 	}
-	report := m.open(s, id).fetchRequest()
+	follower := m.open(s, id)
+	if !follower.isReadyToFetch() {
+		return fetchResponse{}, false
+	}
+	report := follower.fetchRequest()
 	leader := m.open(s, own.leader)
 	a, responded := leader.serveFetch(report)
 	leader.save()
@@ -182,17 +186,20 @@ func timeOutProposal(m *model, s *state, id, _ uint8) bool {
 }
 
 // crash kills a process, leaving the given number of records and the latest checkpoints on disk.
-func crash(m *model, s *state, id, surviving uint8) bool { return m.crash(s, id, surviving, true) }
+func crash(m *model, s *state, id, surviving uint8) bool {
+	return s.remaining.spend(crashes) && m.crash(s, id, surviving, true)
+}
 
 // crashWithoutCheckpoints also loses the checkpoints: the high watermark is reset and leader epochs are rebuilt from
 // the records.
 func crashWithoutCheckpoints(m *model, s *state, id, surviving uint8) bool {
-	return m.crash(s, id, surviving, false)
+	return s.remaining.spend(crashes) && m.crash(s, id, surviving, false)
 }
 
+// crash kills a running process. It returns false unless the surviving records include all that were flushed.
 func (m *model) crash(s *state, id, surviving uint8, checkpoints bool) bool {
 	n := &s.nodes[id]
-	if n.process != running || surviving > n.end || !s.remaining.spend(crashes) {
+	if n.process != running || surviving < n.flushed || surviving > n.end {
 		return false
 	}
 	r := m.open(s, id)
@@ -206,6 +213,7 @@ func (m *model) crash(s *state, id, surviving uint8, checkpoints bool) bool {
 	}
 	*n = node{process: crashed, volumes: n.volumes}
 	r.disk.save(n)
+	m.flushLog(n) // Replicas.prepareRecoveredLog does so before the broker serves
 	return true
 }
 
@@ -222,6 +230,7 @@ func stop(m *model, s *state, id, _ uint8) bool {
 	r := m.open(s, id)
 	*n = node{process: stopped, volumes: n.volumes}
 	r.disk.save(n)
+	m.flushLog(n)
 	return true
 }
 

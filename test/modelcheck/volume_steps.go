@@ -21,6 +21,7 @@ func swapVolume(m *model, s *state, id, _ uint8) bool {
 			detached: detachedLog{exists: !n.volumes.noLog, log: n.log, end: n.end, hw: n.hw, epochs: n.epochs},
 		},
 	}
+	m.flushLog(n)
 	return start(m, s, id, 0)
 }
 
