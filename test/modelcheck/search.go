@@ -175,6 +175,31 @@ func (s *search) traceTo(at uint32, last uint8) []uint8 {
 	return trace
 }
 
+// replay applies the steps with the given descriptions to s and returns their trace, so that a search can start deep in
+// a history. It fails if a step is unknown, is not enabled or violates an invariant, and s is then undefined.
+func (m *model) replay(s *state, descriptions []string) (trace []uint8, err error) {
+	for _, description := range descriptions {
+		i := slices.IndexFunc(m.steps, func(st step) bool { return st.String() == description })
+		if i < 0 || !m.try(s, &m.steps[i]) || m.violation != "" {
+			return nil, fmt.Errorf("cannot replay the step %q", description)
+		}
+		trace = append(trace, uint8(i))
+	}
+	return trace, nil
+}
+
+// searchAfter is like search, but explores only the histories that begin with the given steps. The trace of a violation
+// includes those steps. It fails like replay.
+func (m *model) searchAfter(first state, opening []string, maxStates int, progress func(*result)) (result, error) {
+	trace, err := m.replay(&first, opening)
+	if err != nil {
+		return result{}, err
+	}
+	res := m.search(first, maxStates, progress)
+	res.trace = append(trace, res.trace...)
+	return res, nil
+}
+
 // formatTrace replays a trace and returns each step with the resulting state.
 func (m *model) formatTrace(first state, trace []uint8) string {
 	m.tracing = true
