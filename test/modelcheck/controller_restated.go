@@ -33,8 +33,9 @@ func (m *model) canCompareLogs(s *state) bool {
 	return members != 0
 }
 
-// findLongestLog returns the broker that electUnclean chooses. It compares the leader epochs of the last records and
-// then the end offsets, and prefers the last known ELR in a tie. canCompareLogs must be true.
+// findLongestLog returns the member of the last known ELR that electForOfflinePartitions chooses after crashes. It
+// compares the leader epochs of the last records and then the end offsets. canCompareLogs must be true, and no clean
+// election may be possible.
 func (m *model) findLongestLog(s *state) uint8 {
 	var members, others []uint8
 	for id := range uint8(brokers) {
@@ -42,7 +43,7 @@ func (m *model) findLongestLog(s *state) uint8 {
 		case !m.canReportLog(s, id):
 		case m.newest(s).lastELR.has(id):
 			members = append(members, id)
-		default:
+		case m.disabled.lastKnownELR:
 			others = append(others, id)
 		}
 	}

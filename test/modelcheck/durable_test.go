@@ -34,30 +34,8 @@ func TestDurableInvariantsHoldInLargerSpaces(t *testing.T) {
 	}
 }
 
-// divergedOpening leaves broker 2 with an uncommitted record of a later leader epoch than the record that broker 3 is
-// about to commit. A search from the initial state runs out of its budget of states before it gets that deep.
-var divergedOpening = []string{
-	"broker 1 appends a record",
-	"broker 3 fetches",
-	"broker 1 is fenced while alive",
-	"broker 2 applies the metadata",
-	"broker 2 appends a record",
-	"broker 2 is fenced while alive",
-}
-
-// TestDivergedLogWinsElectionAfterOutage records a known violation. The election of the longest log also considers
-// replicas outside the last known ELR, and such a replica can have the latest epoch but lack a committed record.
-func TestDivergedLogWinsElectionAfterOutage(t *testing.T) {
-	m, first, err := newModel(budgetOf(records, records, fences, fences, outages), rules{}, topicConfig{durable: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	res, err := m.searchAfter(first, divergedOpening, 1<<20, func(*result) {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if res.violation == "" {
-		t.Fatalf("no violation in %d states; if the election was fixed, require that the invariants hold", res.states)
-	}
-	t.Logf("%d states\n%s      %s", res.states, m.formatTrace(first, res.trace), res.violation)
+// TestDivergedLogLosesElectionAfterOutage explores the histories in which the rule last-known-elr has its
+// counterexample, with the rule enabled.
+func TestDivergedLogLosesElectionAfterOutage(t *testing.T) {
+	checkStatesAfter(t, divergedOpening, budgetOf(records, records, fences, fences, outages), topicConfig{durable: true})
 }

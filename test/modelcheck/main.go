@@ -79,9 +79,13 @@ func main() {
 	}
 	started := time.Now()
 	elapsed := func() time.Duration { return time.Since(started).Round(time.Millisecond) }
-	res := m.search(first, *maxStates, func(r *result) {
+	res, err := m.searchAfter(first, disabled.opening(), *maxStates, func(r *result) {
 		fmt.Printf("%3d steps: %d states, %v\n", r.depth, r.states, elapsed())
 	})
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 	fmt.Printf("%d states, %d steps between them, %d versions of the metadata, closed: %t, %v\n", res.states,
 		res.steps, len(m.versions.all), res.exhausted, elapsed())
 	if res.violation != "" {

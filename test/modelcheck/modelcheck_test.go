@@ -41,12 +41,20 @@ func TestInvariantsHoldWithReplacedVolumes(t *testing.T) {
 }
 
 func checkAllStates(t *testing.T, may budget, topic topicConfig) {
+	checkStatesAfter(t, nil, may, topic)
+}
+
+// checkStatesAfter explores every history that begins with the given steps.
+func checkStatesAfter(t *testing.T, opening []string, may budget, topic topicConfig) {
 	m, first, err := newModel(may, rules{}, topic)
 	if err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	res := m.search(first, 1<<22, func(*result) {})
+	res, err := m.searchAfter(first, opening, 1<<22, func(*result) {})
+	if err != nil {
+		t.Fatal(err)
+	}
 	if res.violation != "" {
 		t.Fatalf("%s\n%s", res.violation, m.formatTrace(first, res.trace))
 	}
@@ -67,7 +75,10 @@ func TestEachRuleIsNeeded(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			res := m.search(first, 1<<20, func(*result) {})
+			res, err := m.searchAfter(first, r.disabled.opening(), 1<<20, func(*result) {})
+			if err != nil {
+				t.Fatal(err)
+			}
 			if res.violation == "" {
 				t.Fatalf("no violation in %d states with this rule disabled: %s", res.states, r.description)
 			}

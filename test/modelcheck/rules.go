@@ -25,6 +25,7 @@ type rules struct {
 	leaderFlush     bool
 	followerFlush   bool
 	durableMode     bool
+	lastKnownELR    bool
 }
 
 // A rule describes one protocol rule that can be disabled.
@@ -45,10 +46,29 @@ func (r rule) topic() topicConfig {
 		// With the default min.insync.replicas, a follower has flushed each committed record, and the election waits
 		// for that follower.
 		return topicConfig{minISR: 1, durable: true}
-	case r.disabled.followerFlush, r.disabled.durableMode:
+	case r.disabled.followerFlush, r.disabled.durableMode, r.disabled.lastKnownELR:
 		return topicConfig{durable: true}
 	}
 	return topicConfig{}
+}
+
+// divergedOpening leaves broker 2 with an uncommitted record of a later leader epoch than the record that broker 3 is
+// about to commit. A search from the initial state runs out of its budget of states before it gets that deep.
+var divergedOpening = []string{
+	"broker 1 appends a record",
+	"broker 3 fetches",
+	"broker 1 is fenced while alive",
+	"broker 2 applies the metadata",
+	"broker 2 appends a record",
+	"broker 2 is fenced while alive",
+}
+
+// opening returns the steps after which the search for a counterexample starts, if any.
+func (r rules) opening() []string {
+	if r.lastKnownELR {
+		return divergedOpening
+	}
+	return nil
 }
 
 var allRules = []rule{
@@ -161,6 +181,11 @@ var allRules = []rule{
 		"durable-mode", "a topic that must survive a power failure of all brokers is in the durable mode",
 		rules{durableMode: true},
 		budgetOf(records, outages),
+	},
+	{
+		"last-known-elr", "the longest log after crashes is chosen among the replicas that had all committed records",
+		rules{lastKnownELR: true},
+		budgetOf(records, records, fences, fences, outages),
 	},
 }
 
