@@ -20,7 +20,7 @@ import (
 //
 //   - Appends each partition's batch on its leader. Partitions fail independently.
 //   - acks=0 has no response, so an error closes the connection. acks=1 responds after the append, and acks=-1 when
-//     the high watermark passes the batch or timeout.ms expires. In durable mode (flush.messages=1), acks=1 waits
+//     the high watermark passes the batch or timeout.ms expires. With flush.messages=1, acks=1 waits
 //     for the local flush. Without the controller's lease, it waits for the followers (decision 0027).
 //   - A batch from an idempotent producer is checked against that producer's last five. A duplicate returns its
 //     original offsets, and a sequence gap is rejected. A producer without state may start at any sequence, but not

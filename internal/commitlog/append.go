@@ -323,6 +323,7 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 		l.env.compactableBytes.Add(int64(len(buf)))
 	}
 	l.dirty += int64(len(buf))
+	l.offerToJournalLocked(s, buf)
 	l.scheduleFlushesLocked()
 	return nil
 }

@@ -24,14 +24,13 @@ func (d *logDir) close(brokerEpoch int64) error {
 // whole file system. That also waits for unrelated writes, so a small number of logs is synced individually.
 func (d *logDir) flushAll() (ok bool) {
 	logs := d.list()
-	device, err := d.env.fs.Device(d.path)
 	all := make([]*flushOp, len(logs))
 	for i, l := range logs {
 		all[i] = &flushOp{log: l, closing: true}
 	}
-	if len(logs) >= d.env.opt.SyncAllFrom && err == nil {
+	if len(logs) >= d.env.opt.SyncAllFrom {
 		d.forEachParallel(all, func(s *flushOp) error {
-			s.deferSync = s.isOnDevice(device)
+			s.deferSync = s.log.isOnDeviceOf(d)
 			return nil
 		})
 	}
@@ -45,17 +44,6 @@ func (d *logDir) flushAll() (ok bool) {
 	}
 	flushed := d.forEachParallel(individual, func(s *flushOp) error { return s.run(s.allFlushLocked) })
 	return len(flushed)+d.flushWithSyncAll(grouped) == len(logs)
-}
-
-// isOnDevice reports whether all of the log's files are on the given file system.
-func (s *flushOp) isOnDevice(device uint64) bool {
-	l := s.log
-	l.mu.Lock()
-	logPath := l.path
-	hasLinks := l.hasLinks || l.unsynced.promote
-	l.mu.Unlock()
-	actual, err := l.env.fs.Device(logPath)
-	return err == nil && actual == device && !hasLinks
 }
 
 // flushWithSyncAll is equivalent to allFlushLocked on each log, but syncs the file system instead of individual
@@ -97,26 +85,33 @@ func (d *logDir) flushWithSyncAll(saves []*flushOp) int {
 // forEachParallel calls fn concurrently for each log and returns those for which it succeeded.
 func (d *logDir) forEachParallel(saves []*flushOp, fn func(*flushOp) error) (done []*flushOp) {
 	failed := make([]bool, len(saves))
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(closeWorkers, len(saves)) {
-		wg.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(saves)); i = next.Add(1) - 1 {
-				if err := fn(saves[i]); err != nil {
-					failed[i] = true
-					d.env.opt.Logger.Warn("failed to flush partition at shutdown",
-						"topic", saves[i].log.tp.Topic, "partition", saves[i].log.tp.Partition, "error", err)
-				}
-			}
-		})
-	}
-	wg.Wait()
+	runParallel(closeWorkers, len(saves), func(i int) {
+		if err := fn(saves[i]); err != nil {
+			failed[i] = true
+			d.env.opt.Logger.Warn("failed to flush partition at shutdown",
+				"topic", saves[i].log.tp.Topic, "partition", saves[i].log.tp.Partition, "error", err)
+		}
+	})
 	for i, s := range saves {
 		if !failed[i] {
 			done = append(done, s)
 		}
 	}
 	return done
+}
+
+// runParallel calls fn for each index below n, on up to the given number of goroutines, and waits for all calls.
+func runParallel(workers, n int, fn func(i int)) {
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range min(workers, n) {
+		wg.Go(func() {
+			for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
+				fn(int(i))
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // writeUnsynced writes all pending state without syncing it.

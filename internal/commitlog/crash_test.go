@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -63,6 +65,8 @@ type workload struct {
 	retries []modelBatch
 	plain   bool // no producers
 	what    string
+	// stopJournal is nil unless the log is in durable mode and uses the journal. The workload then runs in a synctest bubble.
+	stopJournal func()
 }
 
 func newWorkload(t *testing.T, seed uint64) *workload {
@@ -94,8 +98,24 @@ func workloadOn(t *testing.T, seed uint64, faulty func(vfs.FS) vfs.FS,
 	return w
 }
 
+// startJournal puts the log in durable mode, and runs a journal that is reused after every few appends.
+func (w *workload) startJournal() {
+	cfg := w.opt.Config
+	cfg.WriteThrough = true
+	w.log.SetConfig(cfg)
+	w.dirs.opt.MaxJournalBytes = 48 << 10
+	w.dirs.EnableJournal()
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { w.log.dir.journal.Run(ctx) })
+	w.stopJournal = func() { cancel(); running.Wait() }
+}
+
 // saveModel appends the current model to the history.
 func (w *workload) saveModel() {
+	if w.stopJournal != nil {
+		synctest.Wait()
+	}
 	w.m.start, w.m.end = w.log.Start(), w.log.End()
 	w.m.reportedDurable = max(w.log.FlushedOffset(), w.log.RecoveryPoint())
 	w.m.step = fmt.Sprintf("%s: %d to %d, recovery point %d", w.what, w.m.start, w.m.end,
@@ -190,6 +210,10 @@ func (w *workload) epochs() {
 
 func (w *workload) reopen() {
 	w.log.UpdateHighWatermark(w.log.End())
+	if w.stopJournal != nil {
+		w.stopJournal()
+		defer w.startJournal()
+	}
 	w.ok(w.dirs.Close())
 	w.m.durable = w.log.End()
 	w.saveModel()
@@ -601,6 +625,31 @@ func (m *model) checkTimeLookup(l *Log) error {
 // TestCrash simulates power failures at random points of random workloads, under every crash policy, and checks the
 // recovered log.
 func TestCrash(t *testing.T) {
+	checkCrashes(t, func(t *testing.T, seed uint64) *workload {
+		w := newWorkload(t, seed)
+		for range 150 {
+			w.step()
+		}
+		return w
+	})
+}
+
+// TestCrashWithJournal is TestCrash for a log whose appends become durable through the journal.
+func TestCrashWithJournal(t *testing.T) {
+	checkCrashes(t, func(t *testing.T, seed uint64) (w *workload) {
+		synctest.Test(t, func(t *testing.T) {
+			w = newWorkload(t, seed)
+			w.startJournal()
+			for range 150 {
+				w.step()
+			}
+			w.stopJournal()
+		})
+		return w
+	})
+}
+
+func checkCrashes(t *testing.T, run func(t *testing.T, seed uint64) *workload) {
 	states := tier.Size(500, crashStates)
 	if n, err := strconv.Atoi(os.Getenv("JOCKO_CRASH_STATES")); err == nil {
 		states = n
@@ -615,10 +664,7 @@ func TestCrash(t *testing.T) {
 	const perWorkload = 250
 	for seed := first; states > 0; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			w := newWorkload(t, seed)
-			for range 150 {
-				w.step()
-			}
+			w := run(t, seed)
 			rnd := rand.New(rand.NewPCG(seed, 2))
 			ops := make([]int, perWorkload)
 			for i := range ops {

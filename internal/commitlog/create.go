@@ -251,8 +251,10 @@ func (l *Log) estimateOverheadLocked(s *segment) int64 {
 	return segmentOverhead + cmp.Or(s.snapshotSize, l.producers.maxSnapshotSize())
 }
 
-// retireFlushLocked makes all later operations on the log fail, closes its files and returns their location.
+// retireFlushLocked makes all later operations on the log fail, closes its files and returns their location. The files must not
+// change if the log directory is offline afterwards.
 func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
+	_ = l.leaveJournalFlushLocked(l.segmentsSnapshot()) // An error takes the log directory offline.
 	l.mu.Lock()
 	l.err = errDeleted
 	segments := l.segments

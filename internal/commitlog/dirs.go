@@ -46,6 +46,9 @@ type DirsOptions struct {
 	// OnProducerLimit is called whenever MaxProducerBytes is found exceeded, and is required with it.
 	OnProducerLimit func(reason error)
 
+	// MaxJournalBytes is log.journal.max.bytes, or 0 for no journal; see Dirs.EnableJournal.
+	MaxJournalBytes int64
+
 	// StallTimeout is log.dir.stall.timeout.ms: how long I/O may make no progress before a directory
 	// counts as stalled. The default is 8 s.
 	StallTimeout time.Duration
@@ -70,7 +73,7 @@ type DirsOptions struct {
 	// the future log has caught up, and retries after an error. If nil, the metadata does not track replica
 	// directories, and its assignments are ignored (see ResolveDuplicates).
 	Assign func(ctx context.Context, tp TP, topicID, dir protocol.UUID) error
-	// FlushTime receives the duration of each fsync of a .log file. It must not block.
+	// FlushTime receives the duration of each fsync of a .log file and of each write to a journal. It must not block.
 	FlushTime func(time.Duration)
 	// OnOffline is called once when a directory goes offline. It must not block, because its caller may hold any lock.
 	OnOffline func(path string, cause error)
@@ -78,6 +81,8 @@ type DirsOptions struct {
 	OnSpace func(path string)
 	// OnStall is called when another kind of operation has stalled in a directory. It must not block.
 	OnStall func()
+	// OnSlowFlushes is called when DirHealth.HasSlowFlushes becomes true for a directory, which requires Probe. It must not block.
+	OnSlowFlushes func()
 }
 
 func (o *DirsOptions) setDefaults() {
@@ -154,7 +159,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	}
 	health, activity := make(map[string]*DirHealth), make(map[string]*vfs.Activity)
 	for _, path := range opt.Paths {
-		h := &DirHealth{hasOtherDirs: len(opt.Paths) > 1}
+		h := &DirHealth{hasOtherDirs: len(opt.Paths) > 1, flushBegan: make(chan struct{}, 1)}
 		health[path] = h
 		activity[path] = &h.activity
 	}
@@ -214,9 +219,13 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 		return err
 	}
 	dir.sameBoot = dir.hasCurrentBootID()
+	if err := dir.replayJournal(); err != nil {
+		return err
+	}
 	if err := d.loadDir(dir); err != nil {
 		return err
 	}
+	dir.listRecovered()
 	return dir.writeBootID()
 }
 
@@ -434,6 +443,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 	}
 	for _, dir := range d.dirs {
 		wg.Go(func() { dir.flusher.run(ctx) })
+		wg.Go(func() { dir.journal.Run(ctx) })
 		wg.Go(func() { dir.checkpointer.run(ctx, d.opt.CheckpointInterval) })
 		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger, dir.pollSpace) })
 		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.enforceRetention) })
@@ -444,6 +454,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { (&scrubber{dirs: d, dir: dir}).run(ctx) })
 		if d.opt.Probe {
 			wg.Go(func() { dir.runProbe(ctx) })
+			wg.Go(func() { dir.watchFlushes(ctx) })
 		}
 	}
 	wg.Go(func() { d.runMoves(ctx) })

@@ -158,9 +158,15 @@ func (s *flushOp) dataFlushLocked() (after func(), err error) {
 	return s.advanceFlushedLocked(s.end), nil
 }
 
-// advanceFlushedLocked records that all records below o are durable.
+// advanceFlushedLocked records that the flush has made all records below o durable. The journal may hold those that follow.
 func (s *flushOp) advanceFlushedLocked(o record.Offset) (after func()) {
 	l := s.log
+	l.anchorLocked(o)
+	return l.raiseFlushedLocked(max(o, l.segments.active().journaled.findDurableEndLocked()))
+}
+
+// raiseFlushedLocked records that all records below o are durable.
+func (l *Log) raiseFlushedLocked(o record.Offset) (after func()) {
 	if int64(o) <= l.flushed.Load() {
 		return func() {}
 	}
@@ -214,7 +220,7 @@ func (s *flushOp) syncLogFile(seg *segment) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	seg.syncedSize = size
+	seg.syncedSize = max(seg.syncedSize, size)
 	return nil
 }
 
@@ -222,13 +228,17 @@ func (s *flushOp) syncLogFile(seg *segment) error {
 func (e *env) datasync(h *handle) error {
 	begin := time.Now()
 	err := h.file.Datasync()
-	took := time.Since(begin)
+	e.recordFlush(time.Since(begin))
+	return err
+}
+
+// recordFlush records the duration of a sync of a .log file, or of a write to the journal.
+func (e *env) recordFlush(took time.Duration) {
 	e.counters.Flushes.Add(1)
 	e.counters.FlushNanos.Add(int64(took))
 	if observe := e.opt.FlushTime; observe != nil {
 		observe(took)
 	}
-	return err
 }
 
 // take returns the unsynced entries and clears n.

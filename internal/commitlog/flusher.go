@@ -27,7 +27,7 @@ const (
 	// backgroundFlush is a flush that no client waits for. It may write many megabytes, and appends stall if a disk gets
 	// many of those at once.
 	backgroundFlush flushPriority = iota
-	// awaitedFlush is a flush that a client waits for, in durable mode or in a transaction. It writes little, so it takes
+	// awaitedFlush is a flush that a client waits for, in durable mode. It usually writes little, so it takes
 	// about the disk's fsync latency however many others run beside it.
 	awaitedFlush
 
@@ -179,7 +179,11 @@ func (f *flusher) startFlushes(wg *sync.WaitGroup, priority flushPriority) {
 			return
 		}
 		wg.Go(func() {
-			f.serve(l, kind)
+			if priority == awaitedFlush {
+				f.dir.health.trackAwaitedFlush(func() { f.serve(l, kind) })
+			} else {
+				f.serve(l, kind)
+			}
 			f.done(l, priority)
 		})
 	}
@@ -188,15 +192,8 @@ func (f *flusher) startFlushes(wg *sync.WaitGroup, priority flushPriority) {
 // serve performs the requested flushes. The flush itself reports its errors.
 func (f *flusher) serve(l *Log, kind flushKind) {
 	if kind&flushData != 0 {
-		began := time.Now()
 		if err := l.flushData(); vfs.IsNoSpace(err) && l.Err() == nil { // commits wait for it, and no append may follow
 			f.requestAfter(l, flushRetryDelay)
-		}
-		l.mu.Lock()
-		isAwaited := l.cfg.Durable() && !l.isReplicating // a follower may be flushing its own catch-up
-		l.mu.Unlock()
-		if isAwaited {
-			l.env.pacer.RecordProduce(began)
 		}
 	}
 	if kind&flushAll != 0 {
@@ -268,16 +265,12 @@ type flushWaiter struct {
 	done   chan struct{} // closed when offset is flushed or the log fails
 }
 
-// RequestFlush starts to flush the records appended so far, on behalf of a client that waits for them. It does not block.
-// Owner.Flushed reports the completion.
-func (l *Log) RequestFlush() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.dir.flusher.enqueue(l, flushData, awaitedFlush)
-}
-
-// requestSyncLocked queues a flush of the records. Only in durable mode do clients wait for every such flush.
+// requestSyncLocked queues a flush of the records, unless the journal is making them durable. Only in durable mode do clients wait
+// for every such flush.
 func (l *Log) requestSyncLocked() {
+	if l.awaitsJournalLocked() {
+		return
+	}
 	priority := backgroundFlush
 	if l.cfg.Durable() {
 		priority = awaitedFlush

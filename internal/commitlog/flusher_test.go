@@ -151,7 +151,7 @@ func TestFlushConcurrency(t *testing.T) {
 		checkSyncing("with only background flushes", maxBackgroundFlushes)
 
 		lastInBacklog := background[backlog-1]
-		lastInBacklog.RequestFlush() // as for a transaction
+		lastInBacklog.SetConfig(durable)
 		for _, l := range awaited {
 			mustAppend(t, l, batch(1, 10, 1))
 		}

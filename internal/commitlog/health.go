@@ -41,6 +41,11 @@ type DirHealth struct {
 	hasOtherDirs bool // the broker has other log directories
 	// lastDescriptorShortage is when a file last could not be opened because too many were open, or nil.
 	lastDescriptorShortage atomic.Pointer[time.Time]
+
+	awaitedFlushes vfs.InFlight
+	flushBegan     chan struct{} // signals that an awaited flush has begun
+	hasSlowFlushes atomic.Bool
+	commitWaits    commitWaitHistory
 }
 
 // LackedDescriptors reports whether an operation has failed for lack of file descriptors within the given time. It does
@@ -75,7 +80,8 @@ func (h *DirHealth) Stall() Stall {
 
 const (
 	// probeFile is overwritten and synced periodically. Its contents have no meaning.
-	probeFile = "jocko-disk-probe"
+	probeFile  = "jocko-disk-probe"
+	probeBytes = 4096
 	// recoveryChecks is the number of checks with progress that end a stall. The first two prove
 	// that every operation that was in flight has returned.
 	recoveryChecks = 3
@@ -145,7 +151,7 @@ func (d *logDir) watchStalls(ctx context.Context) {
 // runProbe writes to the directory periodically until ctx ends, so that a stall is detected while
 // the logs are idle. A failed probe is only logged, because the file holds no data.
 func (d *logDir) runProbe(ctx context.Context) {
-	block := make([]byte, 4096)
+	block := make([]byte, probeBytes)
 	failing := false
 	every(ctx, 2*stallCheckInterval(d.env.opt.StallTimeout), func(context.Context) {
 		if d.Err() != nil {

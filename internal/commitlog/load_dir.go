@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/travisjeffery/jocko/internal/commitlog/journal"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -160,7 +161,7 @@ func (d *Dirs) checkLink(l *Log) error {
 func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
 	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == legacySegmentsFile ||
-		plain == scrubFile || plain == stampFile || plain == bootFile || plain == GenerationFile ||
+		plain == scrubFile || plain == stampFile || plain == bootFile || plain == GenerationFile || journal.IsFileName(plain) ||
 		slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
 			return f.file == plain
 		}))
@@ -231,6 +232,7 @@ func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints, recoveries 
 		l.cleanedTo.Store(int64(c))
 	}
 	err := d.openLog(&o, f.link)
+	l.hasLinks = l.hasLinks || f.link
 	var code protocol.Error
 	if errors.As(err, &code) || vfs.IsNoSpace(err) {
 		o.markOffline(dir.ioError("load "+f.name, err))

@@ -91,7 +91,7 @@ func locksOf(fn *ast.FuncDecl) []string {
 			return true
 		}
 		sel, ok := call.Fun.(*ast.SelectorExpr)
-		if !ok || sel.Sel.Name != "Lock" && sel.Sel.Name != "RLock" {
+		if !ok || sel.Sel.Name != "Lock" && sel.Sel.Name != "RLock" && sel.Sel.Name != "TryLock" {
 			return true
 		}
 		if receiver, ok := sel.X.(*ast.SelectorExpr); ok {

@@ -37,7 +37,7 @@ type Log struct {
 	producers     producerState
 	err           error // non-nil if the log is offline or deleted
 	truncating    bool  // a truncation is in progress, so offsets and files disagree
-	hasLinks      bool  // some of the log's files are symlinks
+	hasLinks      bool  // the partition directory or some of its files are symlinks
 	isReplicating bool  // the last append was a follower's
 	unsynced      unsyncedEntries
 	moveSource    *sourceDir   // previous location, until a move is durable
@@ -125,6 +125,7 @@ type env struct {
 	pacer            throttle.Pacer
 	compactableBytes atomic.Int64 // appended to compacted logs since startup
 
+	isJournalEnabled atomic.Bool               // see Dirs.EnableJournal
 	producerExpiryMs atomic.Int64              // see Dirs.SetProducerExpiry
 	lastConfig       atomic.Pointer[LogConfig] // see internConfig
 
@@ -146,8 +147,8 @@ func (e *env) producerCutoffMs() int64 {
 
 // Counters holds the statistics of all logs since startup, for metrics and tests.
 type Counters struct {
-	Flushes       atomic.Int64 // fsyncs of .log files
-	FlushNanos    atomic.Int64 // total duration of those fsyncs
+	Flushes       atomic.Int64 // fsyncs of .log files, and writes to a journal
+	FlushNanos    atomic.Int64 // their total duration
 	FailedAppends atomic.Int64
 	// EvictedProducers counts each producer once per log; see DirsOptions.MaxProducerBytes.
 	EvictedProducers atomic.Int64

@@ -31,6 +31,7 @@ type LogConfig struct {
 	LocalRetentionBytes int64
 	LocalRetentionAge   time.Duration
 
+	WriteThrough  bool  // write.caching is false; see Durable
 	FlushMessages int64 // flush.messages: number of unflushed records that triggers a flush, or Never
 	// flush.ms: age of the oldest unflushed record that triggers a flush, or Never
 	FlushAge time.Duration
@@ -66,8 +67,8 @@ func DefaultLogConfig() LogConfig {
 	}
 }
 
-// Durable reports whether an append must be flushed before it is acknowledged (flush.messages=1).
-func (c *LogConfig) Durable() bool { return c.FlushMessages == 1 }
+// Durable reports whether the log is in durable mode: every append is flushed at once, and is committed only afterwards.
+func (c *LogConfig) Durable() bool { return c.WriteThrough || c.FlushMessages == 1 }
 
 // maxOffsetEntries returns the number of offset index entries at which a segment is rolled.
 func (c *LogConfig) maxOffsetEntries() int { return c.IndexBytes / offsetEntrySize }

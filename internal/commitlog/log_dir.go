@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/travisjeffery/jocko/internal/commitlog/journal"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -40,6 +41,7 @@ type logDir struct {
 	meta         metaProperties                // guarded by Dirs.metaMu
 	lock         vfs.Lock
 	flusher      *flusher
+	journal      *journal.Journal
 	checkpointer *checkpointer
 	trash        trash
 	health       *DirHealth
@@ -55,6 +57,8 @@ type logDir struct {
 	sameBoot    bool     // the previous run had the same kernel; see bootFile
 	brokerEpoch int64    // broker epoch at that shutdown, or -1 if unknown
 	quarantined sync.Map // path of each -stray directory to its size (int64), or nil if not yet measured
+
+	recoveredSync recoveredSync
 
 	mu            sync.Mutex
 	logs          map[TP]*Log
@@ -81,6 +85,8 @@ func newLogDir(e *env, path string) *logDir {
 		staleEntries: make(map[TP]bool), brokerEpoch: -1, missing: make(map[TP]bool),
 	}
 	d.flusher = newFlusher(d)
+	d.journal = newJournal(d)
+	d.recoveredSync.mu = newDiskLock()
 	d.checkpointer = newCheckpointer(d)
 	d.space.copyBudget.Store(math.MaxInt64)
 	d.trash.wake = make(chan struct{}, 1)

@@ -159,7 +159,9 @@ func (d *Dirs) newMove(l *Log, to *logDir) (*move, error) {
 	if err != nil {
 		return nil, to.ioError("create future log of "+l.tp.String(), err)
 	}
-	f := newLog(d.env, to, l.tp, path, l.Config())
+	cfg := l.Config()
+	cfg.WriteThrough = false // Nobody waits for the copy before the switchover flushes it.
+	f := newLog(d.env, to, l.tp, path, cfg)
 	if err := f.createDir(l.TopicID()); err != nil {
 		return nil, to.ioError("create future log of "+l.tp.String(), err)
 	}
@@ -458,6 +460,9 @@ func (m *move) swapFlushLocked() (done bool, err error) {
 	l := m.log
 	f := m.future
 	from := m.log.logDir()
+	if err := l.leaveJournalFlushLocked(l.segmentsSnapshot()); err != nil {
+		return false, err
+	}
 	f.flushMu.Lock()
 	defer f.flushMu.Unlock()
 	if err := saveCompactionFlushLocked(f, Compaction(l)); err != nil {

@@ -584,6 +584,8 @@ func (d *Dirs) Reload(l *Log) *Log {
 	if err := l.Err(); err == nil || errors.Is(err, errDeleted) || l.logDir().Err() != nil {
 		return l
 	}
-	l.retireFlushLocked()
+	if dir, _ := l.retireFlushLocked(); dir.Err() != nil {
+		return l
+	}
 	return d.reloadLog(l)
 }

@@ -31,6 +31,9 @@ func (r *replacement) run() error {
 	if err := r.check(); err != nil {
 		return err
 	}
+	if err := l.leaveJournalFlushLocked(r.old); err != nil {
+		return err
+	}
 	if r.filter != nil {
 		if err := r.filter.recordRemovalsFlushLocked(); err != nil {
 			return err

@@ -275,7 +275,7 @@ func (l *Log) removeBelowStartFlushLocked() (n int, after func(), err error) {
 		n, err = l.prepareRemovalWithoutSpace(n)
 	}
 	if err == nil {
-		err = l.dropSegments(n)
+		err = l.dropSegmentsFlushLocked(n)
 	}
 	if err != nil {
 		return 0, after, l.logDir().ioError("remove segments of "+l.tp.String(), err)
@@ -309,9 +309,9 @@ func (l *Log) countExpiredLocked(n int, expired expiry) int {
 	return n
 }
 
-// dropSegments removes the n oldest segments from the log. Their files are renamed now and deleted after
+// dropSegmentsFlushLocked removes the n oldest segments from the log. Their files are renamed now and deleted after
 // file.delete.delay.ms.
-func (l *Log) dropSegments(n int) error {
+func (l *Log) dropSegmentsFlushLocked(n int) error {
 	if n == 0 {
 		return nil
 	}
@@ -322,6 +322,9 @@ func (l *Log) dropSegments(n int) error {
 		if err := l.logDir().checkpointer.flushStarts(); err != nil && !vfs.IsNoSpace(err) {
 			return err
 		}
+	}
+	if err := l.leaveJournalFlushLocked(removed); err != nil {
+		return err
 	}
 	if err := removeFromManifestFlushLocked(l, removed); err != nil {
 		return err

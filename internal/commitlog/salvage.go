@@ -75,6 +75,9 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	// in progress start over, so that they return the log's error instead of reporting corruption.
 	dir, _ := l.retireFlushLocked()
 	l.generation.Add(1)
+	if err := dir.Err(); err != nil {
+		return l, s.report, err
+	}
 	if err := s.swapSegments(writers); err != nil { // the next startup completes or discards the swap
 		dir.markOffline(fmt.Errorf("salvage %s: %w", l.tp, err))
 		return l, s.report, dir.Err()
@@ -348,6 +351,7 @@ func (d *Dirs) reloadLog(old *Log) *Log {
 	dir := old.dir
 	path := old.path
 	cfg := *old.cfg
+	hasLinks := old.hasLinks
 	old.mu.Unlock()
 	l := newLog(d.env, dir, old.tp, path, cfg)
 	l.claimed.Store(true)
@@ -358,6 +362,9 @@ func (d *Dirs) reloadLog(old *Log) *Log {
 	if err := o.run(); err != nil {
 		o.markOffline(dir.ioError("load "+l.tp.String(), err))
 	}
+	l.mu.Lock()
+	l.hasLinks = l.hasLinks || hasLinks
+	l.mu.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.logs[l.tp] = l

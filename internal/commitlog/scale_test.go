@@ -164,7 +164,7 @@ func TestCleanerScanSelectsSeveralOfManyLogs(t *testing.T) {
 func TestTrashDropsOnlyEarlierItemsOfDirectory(t *testing.T) {
 	var removed []string
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error { removed = append(removed, op.Path); return nil })
-	trash := &newLogDir(&env{}, "/data").trash
+	trash := &newLogDir(&env{opt: new(DirsOptions)}, "/data").trash
 	trash.add("/data/t-1/old", 0, 0)
 	trash.add("/data/t-10/other", 0, time.Minute)
 	trash.dropUnder("/data/t-1")

@@ -167,16 +167,16 @@ func (l *Log) readFirstTimestampLocked(s *segment) error {
 
 // scheduleFlushesLocked requests the flushes that are due after an append.
 func (l *Log) scheduleFlushesLocked() {
-	switch {
-	case l.unflushed() >= l.cfg.FlushMessages:
+	if l.cfg.Durable() || l.unflushed() >= l.cfg.FlushMessages {
 		l.requestSyncLocked()
-	case l.dirty-l.flushingBytes >= flushBytes:
+	}
+	if l.dirty-l.flushingBytes >= flushBytes {
 		l.dir.flusher.request(l, flushAll)
 	}
 	if s := l.segments.active(); s.writeback.isDue(s.size) {
 		l.dir.flusher.request(l, flushBehind)
 	}
-	if l.cfg.FlushAge != Never {
+	if l.cfg.FlushAge != Never && !l.cfg.Durable() {
 		l.dir.flusher.requestAfter(l, l.cfg.FlushAge)
 	}
 }

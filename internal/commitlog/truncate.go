@@ -116,6 +116,9 @@ func (t *truncation) truncateWithin(to record.Offset) error {
 	if err != nil {
 		return l.readError(err)
 	}
+	if err := l.leaveJournalFlushLocked(l.segmentsSnapshot()[c.i:]); err != nil {
+		return err
+	}
 	if err := t.unshareSealed(c); err != nil {
 		return l.logDir().ioError("copy hard-linked segment of "+l.tp.String(), err)
 	}
@@ -413,6 +416,9 @@ func (t *truncation) rescanMaxTimestampLocked(s *segment) error {
 // truncateFully removes all records and restarts the log at the given offset.
 func (t *truncation) truncateFully(at record.Offset) error {
 	l := t.log
+	if err := l.leaveJournalFlushLocked(l.segmentsSnapshot()); err != nil {
+		return err
+	}
 	if err := t.lowerRecoveryPoint(0, 0); err != nil {
 		return err
 	}

@@ -125,12 +125,12 @@ var (
 	LogFlushIntervalMessages = Long{declare(Brokers, Key{
 		Name: "log.flush.interval.messages", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(1), Importance: High, Mode: ClusterWide,
-		Doc: "Number of records after which a log is flushed to disk.",
+		Doc: "The default of the topic config flush.messages.",
 	})}
 	LogFlushIntervalMs = Millis{declare(Brokers, Key{
 		Name: "log.flush.interval.ms", Type: TypeLong, Null: true, Importance: High,
 		Mode: ClusterWide, Synonyms: []Synonym{{Name: "log.flush.scheduler.interval.ms"}},
-		Doc: "Maximum time before an appended record is flushed to disk. Defaults to log.flush.scheduler.interval.ms.",
+		Doc: "The default of the topic config flush.ms. Defaults to log.flush.scheduler.interval.ms.",
 	})}
 	LogFlushSchedulerIntervalMs = Millis{declare(Brokers, Key{
 		Name: "log.flush.scheduler.interval.ms", Type: TypeLong, Default: "9223372036854775807",

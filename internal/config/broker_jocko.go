@@ -53,10 +53,6 @@ var (
 		Name: "log.max.open.files", Type: TypeInt, Default: "4096", Rule: atLeast(64), JockoOnly: true,
 		Doc: "Maximum number of open log files. The least recently used are closed and reopened on demand. Capped at a quarter of the process's file descriptor limit.",
 	})}
-	TransactionFlushEnable = Bool{declare(Brokers, Key{
-		Name: "transaction.flush.enable", Type: TypeBoolean, Default: "true", JockoOnly: true,
-		Doc: "Whether a partition with one in-sync replica, as on a single broker, flushes each write of a transaction to disk before acknowledging it. Set it to false only for development. Transactions are then faster on a slow disk, but a power failure can commit only part of a transaction or leave a transaction hanging, as in Kafka. `jocko dev` and the test kits default to false.",
-	})}
 	MetricsGroupsMax = Int{declare(Brokers, Key{
 		Name: "metrics.groups.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,
 		Doc: "Maximum number of group and topic pairs with lag series in /metrics. Above the limit, the pairs with the highest lag are reported.",

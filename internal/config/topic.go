@@ -46,7 +46,7 @@ var (
 	FlushMessages = Long{declare(Topics, Key{
 		Name: "flush.messages", Type: TypeLong, Default: "9223372036854775807", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.flush.interval.messages"}},
-		Doc: "Number of records after which a log is flushed to disk. With 1, every record is flushed before it is acknowledged.",
+		Doc: "Number of records after which a log with write.caching=true is flushed to disk. With 1, every record is flushed before it is acknowledged, even with acks=1 or write.caching=true.",
 	})}
 	FlushMs = Millis{declare(Topics, Key{
 		Name: "flush.ms", Type: TypeLong, Default: "9223372036854775807", Rule: atLeast(0),
@@ -54,7 +54,7 @@ var (
 			{Name: "log.flush.interval.ms"},
 			{Name: "log.flush.scheduler.interval.ms"},
 		},
-		Doc: "Maximum time before an appended record is flushed to disk.",
+		Doc: "Maximum time before a record of a topic with write.caching=true is flushed to disk.",
 	})}
 	FollowerReplicationThrottledReplicas = List{declare(Topics, Key{
 		Name: "follower.replication.throttled.replicas", Type: TypeList, Rule: throttledReplicas,

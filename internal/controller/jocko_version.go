@@ -18,7 +18,13 @@ const (
 	baseLevel   = 5 // of 1.0.0-rc.1, the oldest supported peer; lower levels were never released
 	mirrorLevel = 6 // adds mirrors
 	bucketLevel = 8 // adds the online backup and tiered storage; level 7 was never released, and adds nothing
+	// journalLevel adds the journal of a log directory. It gates no record, but an older version would ignore the journal.
+	journalLevel = 9
 )
+
+// AllowsJournal reports whether the log directories may have journals. The metadata log of a node that has applied img then keeps
+// older versions from starting.
+func AllowsJournal(img *metadata.Image) bool { return img.Feature(JockoVersion) >= journalLevel }
 
 func supportsLevel(b *metadata.Broker, level int16) bool {
 	return slices.ContainsFunc(b.Features, func(f metadata.SupportedFeature) bool {

@@ -31,7 +31,10 @@ type SessionOptions struct {
 	// AwaitRoles, if not nil, waits until the partitions have the roles in the current local image. A broker that
 	// was fenced calls it before serving again.
 	AwaitRoles func(context.Context) error
-	Logger     *slog.Logger
+	// OnOvertaken, if not nil, is called after each heartbeat while the broker has a stalled disk and cannot apply the controller's
+	// metadata. Other brokers may then lead its partitions. It must not block.
+	OnOvertaken func()
+	Logger      *slog.Logger
 }
 
 // Session keeps this broker registered and holds its lease. It sends heartbeats to the active controller.
@@ -47,6 +50,8 @@ type Session struct {
 	leaseEnd atomic.Int64 // when the lease ends, as nanoseconds after base
 	contact  atomic.Int64 // when the controller last answered a heartbeat, as nanoseconds after base
 	fenced   atomic.Bool  // according to the last heartbeat response
+	// isOvertaken is set while SessionOptions.OnOvertaken applies.
+	isOvertaken atomic.Bool
 
 	sendNow          chan struct{} // signals that a heartbeat is due immediately
 	shuttingDown     atomic.Bool   // controlled shutdown was requested
@@ -63,6 +68,9 @@ const (
 	// Bounds of the backoff between heartbeats while a state change is pending.
 	minHeartbeatBackoff = 10 * time.Millisecond
 	maxHeartbeatBackoff = 100 * time.Millisecond
+	// stalledInterval is the longest time between the heartbeats of a broker with a stalled disk, and the time that such a broker gets
+	// to apply the controller's metadata.
+	stalledInterval = 200 * time.Millisecond
 	// finalHeartbeatTimeout limits the last heartbeat at shutdown.
 	finalHeartbeatTimeout = time.Second
 )
@@ -84,10 +92,11 @@ func (s *Session) Silence() time.Duration {
 	return time.Since(s.base) - time.Duration(s.contact.Load())
 }
 
-// Outdated reports whether the controller has fenced this broker and the local metadata does not show that yet.
+// Outdated reports whether the controller has fenced this broker, or may have moved its leaderships off a stalled disk, and the local
+// metadata does not show that yet.
 func (s *Session) Outdated() bool {
-	if !s.fenced.Load() {
-		return false
+	if isOvertaken := s.isOvertaken.Load(); isOvertaken || !s.fenced.Load() {
+		return isOvertaken
 	}
 	self := s.Client.store.Image().Broker(s.Client.store.Self())
 	return self != nil && !self.Fenced
@@ -107,16 +116,21 @@ func (s *Session) WaitUnfenced(ctx context.Context) error {
 	}
 }
 
+// SendHeartbeatNow makes Run send the next heartbeat without delay. It does not block.
+func (s *Session) SendHeartbeatNow() {
+	select {
+	case s.sendNow <- struct{}{}:
+	default:
+	}
+}
+
 // ControlledShutdown requests that the controller move this broker's leaderships to other ISR members. It waits
 // until the controller approves the shutdown or ctx is done; the shutdown proceeds either way. Meanwhile Run
 // continues, and the broker serves the partitions that no other broker can lead. If ctx is done first, the error wraps
 // its cause, and the broker may still lead partitions that could have moved.
 func (s *Session) ControlledShutdown(ctx context.Context) error {
 	s.shuttingDown.Store(true)
-	select {
-	case s.sendNow <- struct{}{}:
-	default:
-	}
+	s.SendHeartbeatNow()
 	select {
 	case <-s.shutdownApproved:
 		return nil
@@ -142,9 +156,13 @@ func (s *Session) Run(ctx context.Context) error {
 		case <-time.After(next):
 		}
 		sent := time.Now()
-		if s.doHeartbeat(ctx, sent) {
+		request := s.heartbeatRequest()
+		if s.doHeartbeat(ctx, request, sent) {
 			backoff = minHeartbeatBackoff
 			next = timing.UntilNextTick(min(s.Interval, s.granted/3))
+			if len(request.StalledLogDirs) > 0 {
+				next = min(next, stalledInterval)
+			}
 		} else {
 			next = backoff
 			backoff = timing.Backoff{Min: minHeartbeatBackoff, Max: maxHeartbeatBackoff}.Next(backoff)
@@ -155,8 +173,8 @@ func (s *Session) Run(ctx context.Context) error {
 
 // doHeartbeat sends a heartbeat and handles the response. It returns false if the next one should follow after a
 // short backoff.
-func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
-	resp, applied, err := s.sendHeartbeat(ctx, s.heartbeatRequest())
+func (s *Session) doHeartbeat(ctx context.Context, request *protocol.BrokerHeartbeatRequest, sent time.Time) bool {
+	resp, applied, err := s.sendHeartbeat(ctx, request)
 	if err != nil {
 		return false
 	}
@@ -178,7 +196,8 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 	}
 	s.contact.Store(int64(time.Since(s.base)))
 	s.fenced.Store(resp.IsFenced)
-	if resp.IsFenced {
+	isOvertaken := s.checkOvertaken(ctx, request, applied)
+	if resp.IsFenced || isOvertaken {
 		s.leaseEnd.Store(0)
 		return s.approved
 	}
@@ -188,6 +207,22 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 	s.leaseEnd.Store(int64(sent.Add(s.granted).Sub(s.base)))
 	s.once.Do(func() { close(s.unfenced) })
 	return s.approved || !s.shuttingDown.Load()
+}
+
+// checkOvertaken reports whether a broker that has just reported a stalled disk fails to apply the metadata that the controller had.
+// The controller moves leadership off that disk without waiting for the lease, and the disk may also hold the metadata log.
+func (s *Session) checkOvertaken(ctx context.Context, request *protocol.BrokerHeartbeatRequest, applied uint64) bool {
+	isOvertaken := false
+	if len(request.StalledLogDirs) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, stalledInterval)
+		defer cancel()
+		isOvertaken = s.Client.store.WaitApplied(ctx, applied) != nil
+	}
+	s.isOvertaken.Store(isOvertaken)
+	if isOvertaken && s.OnOvertaken != nil {
+		s.OnOvertaken()
+	}
+	return isOvertaken
 }
 
 func (s *Session) heartbeatRequest() *protocol.BrokerHeartbeatRequest {

@@ -34,7 +34,7 @@ type Feature struct {
 var Features = []Feature{
 	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
-	{JockoVersion, 0, bucketLevel, bucketLevel},
+	{JockoVersion, 0, journalLevel, journalLevel},
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
 	{shareFeature, 0, 2, 2},

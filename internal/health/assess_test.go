@@ -145,7 +145,7 @@ func TestEveryKind(t *testing.T) {
 			t.Errorf("decoded %+v, want %+v", c.Faults, faults)
 		}
 		r := c.assess()
-		isNotice := slices.Contains([]Kind{RecordsLost, MirrorPaused, MirrorSkipped, DeclaredDiffers, ClockUnconfirmed}, kind)
+		isNotice := slices.Contains([]Kind{RecordsLost, MirrorPaused, MirrorSkipped, DeclaredDiffers, ClockUnconfirmed, FlushesDominate}, kind)
 		if (r.Status == Healthy) != isNotice || strings.Contains(summarize(r), "%") {
 			t.Errorf("%s: got %s: %s", kind, r.Status, summarize(r))
 		}

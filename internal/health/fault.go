@@ -53,6 +53,7 @@ const (
 	MirrorPaused          Kind = "mirror-paused"
 	MirrorSkipped         Kind = "mirror-skipped-records" // the source deleted them before they were copied
 	ClockUnconfirmed      Kind = "clock-unconfirmed"      // it has jumped ahead, or the broker was stopped for long
+	FlushesDominate       Kind = "flushes-dominate"       // producers spend most of their time waiting for a slow disk
 	RecordsLost           Kind = "records-lost"           // the oldest files of a log were deleted, and no replica had their records
 )
 
@@ -195,6 +196,10 @@ var kindRules = []kindRule{
 		kind: ClockUnconfirmed, status: Healthy,
 		one:  "retention on %s is delayed, because its clock has skipped ahead",
 		many: "retention on %s is delayed, because their clocks have skipped ahead",
+	},
+	{
+		kind: FlushesDominate, status: Healthy,
+		one: "producers mostly wait for a disk of %s", many: "producers mostly wait for disks of %s",
 	},
 	{kind: RecordsLost, status: Healthy, one: "old records are lost, because their files on %s were deleted"},
 }

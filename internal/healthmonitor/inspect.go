@@ -117,6 +117,9 @@ func (in *inspection) inspectDir(d *commitlog.DirStatus) {
 	case d.Health.Stall() != 0:
 		f.Kind = health.DirStalled
 		f.Detail = "these operations do not return: " + d.Health.Stall().String()
+	case d.Health.HasSlowFlushes():
+		f.Kind = health.DirStalled
+		f.Detail = "its flushes are too slow for replication"
 	case d.Full || disk.RejectingExempt:
 		f.Kind = health.DiskFull
 		f.Detail = disk.DescribeCause()
@@ -124,9 +127,32 @@ func (in *inspection) inspectDir(d *commitlog.DirStatus) {
 		f.Kind = health.DiskThrottled
 		f.Detail = disk.DescribeCause()
 	default:
+		in.inspectCommitWaits(d)
 		return
 	}
 	in.dirFaults[d.Health] = f
+}
+
+// Flushes dominate if they are at least half of the recent waits for commits, unless they are quick or few.
+const (
+	minDominantFlush      = 3 * time.Millisecond // on average
+	minDominantFlushCount = 20
+	minDominantFlushTotal = time.Second
+)
+
+// inspectCommitWaits adds a notice if the producers of a log directory mostly wait for its flushes.
+func (in *inspection) inspectCommitWaits(d *commitlog.DirStatus) {
+	_, waits := d.Health.CommitWaits()
+	if waits.Count < minDominantFlushCount || waits.Flush < minDominantFlushTotal {
+		return
+	}
+	flush, total := waits.Flush/time.Duration(waits.Count), waits.Total/time.Duration(waits.Count)
+	if flush >= minDominantFlush && flush >= total/2 {
+		detail := fmt.Sprintf("in the last minute, a write waited %v on average, and %v of that for this disk",
+			total.Round(100*time.Microsecond), flush.Round(100*time.Microsecond))
+		subject := health.Subject{Broker: in.self, Dir: d.Path, Detail: detail}
+		in.faults = append(in.faults, health.Fault{Kind: health.FlushesDominate, Subject: subject})
+	}
 }
 
 // findDiskStatus returns the disk monitor's last status of a log directory's disk, which is empty if there is none.

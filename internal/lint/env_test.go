@@ -14,7 +14,7 @@ import (
 // may still use it. All other code must go through Env.
 var envBypassAllowed = map[string][]string{
 	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go", "internal/auth/sasl/passwords.go", "internal/auth/certs", "internal/auth/kerberos"},
-	"math/rand/v2.Uint64":    {"internal/commitlog"},
+	"math/rand/v2.Uint64":    {"internal/commitlog", "internal/commitlog/journal/half.go"}, // a salt must not follow from a seed
 	"math/rand":              {},
 	"net.Dial":               {},
 	"net.DialTimeout":        {},

@@ -72,7 +72,7 @@ func New(o Options) (*Cluster, error) {
 		// A test starts its consumers together or waits for them itself.
 		config.GroupInitialRebalanceDelayMs.Name: "0",
 		// The data is not used after a power failure.
-		config.TransactionFlushEnable.Name: "false",
+		config.LogWriteCaching.Name: "true",
 	}
 	if err := o.addSecurity(shared); err != nil {
 		return nil, err

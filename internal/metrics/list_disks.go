@@ -15,7 +15,7 @@ var (
 	LogDirFull = storage.gauge("jocko_log_dir_full", "",
 		"1 while a log directory rejects writes for lack of free space.", "dir")
 	LogDirStalled = storage.gauge("jocko_log_dir_stalled", "",
-		"1 while I/O in a log directory has made no progress for log.dir.stall.timeout.ms.", "dir")
+		"1 while I/O in a log directory has made no progress for log.dir.stall.timeout.ms, or while its flushes are so slow that its replicas leave the ISR.", "dir")
 	LogDirStalls = storage.counter("jocko_log_dir_stalls_total", "",
 		"Times that a log directory has stalled.")
 	LogDirTotal = storage.gauge("jocko_log_dir_total_bytes", "",
@@ -42,7 +42,13 @@ var (
 		"Open segment files.")
 	LogFlushDuration = storage.histogram("jocko_log_flush_duration_seconds",
 		"kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs",
-		"Duration of segment fsyncs.")
+		"Duration of segment fsyncs and of writes to the journal.")
+	LogCommitWaits = storage.counter("jocko_log_commit_waits_total", "",
+		"Writes that have waited for the disk before their acknowledgement, on the partitions that this broker leads.", "dir")
+	LogCommitWaitSeconds = storage.counter("jocko_log_commit_wait_seconds_total", "",
+		"Time for which those writes have waited for this broker's disk and for the followers.", "dir")
+	LogCommitFlushWaitSeconds = storage.counter("jocko_log_commit_flush_wait_seconds_total", "",
+		"The part of jocko_log_commit_wait_seconds_total in which this broker's disk did not have the writes yet. Flushes dominate the producers' latency if it is most of that time.", "dir")
 	LogAppendFailures = storage.counter("jocko_log_append_failures_total", "",
 		"Appends that failed with a file system error.")
 	LogCorruptReads = storage.counter("jocko_log_corrupt_reads_total", "",

@@ -172,13 +172,19 @@ func TestAllocationsPerRequest(t *testing.T) {
 	if raceEnabled || pool.On {
 		t.Skip("the race detector and poisoning both distort allocation counts")
 	}
-	t.Run("without authorizer", func(t *testing.T) {
+	t.Run("waiting for the disk", func(t *testing.T) {
 		n, id := runAllocNode(t, nil)
+		p := newRequestLoop(t, n.Addr(), protocol.Produce, 13, produceRequest(id))
+		p.check()
+		checkAllocs(t, p, "produce", maxDurableProduceAllocs, maxDurableProduceBytes)
+	})
+	t.Run("without authorizer", func(t *testing.T) {
+		n, id := runAllocNode(t, config.Map{"log.write.caching": "true"})
 		checkHotPathAllocs(t, n, id)
 	})
 	t.Run("with ACL", func(t *testing.T) {
 		n, id := runAllocNode(t, config.Map{
-			"authorizer.class.name": config.StandardAuthorizer, "allow.everyone.if.no.acl.found": "true",
+			"authorizer.class.name": config.StandardAuthorizer, "allow.everyone.if.no.acl.found": "true", "log.write.caching": "true",
 		})
 		newRequestLoop(t, n.Addr(), protocol.CreateAcls, 3, &protocol.CreateAclsRequest{
 			Creations: []protocol.CreateAclsRequestAclCreation{{
@@ -214,6 +220,8 @@ const (
 	maxProduceAllocs, maxProduceBytes     = 0.5, 128
 	maxFetchAllocs, maxFetchBytes         = 0.5, 256
 	maxFullFetchAllocs, maxFullFetchBytes = 12, 1300
+
+	maxDurableProduceAllocs, maxDurableProduceBytes = 11, 1500
 )
 
 func checkAllocs(t *testing.T, x *requestLoop, name string, maxAllocs, maxBytes float64) {

@@ -215,6 +215,7 @@ func (n *Node) openLogs(comps *components) error {
 		Cleaner:            capCleaner(cleanerOptions(cfg, n.env.Memory), n.env.Memory),
 		Reserve:            config.DiskReserve(cfg),
 		Capacity:           config.LogDirCapacityBytes.In(cfg),
+		MaxJournalBytes:    config.LogJournalMaxBytes.In(cfg),
 		Now:                n.env.Now,
 		ExpiryTime:         n.clock.Now,
 		Rand:               n.random.dirs,
@@ -233,6 +234,7 @@ func (n *Node) openLogs(comps *components) error {
 			default:
 			}
 		},
+		OnSlowFlushes: n.reportSlowFlushes,
 		OnSpace: func(path string) {
 			if r := n.activeReplicas.Load(); r != nil {
 				r.DirHasSpace(path)
@@ -276,6 +278,9 @@ func (n *Node) startTelemetryForwarder(comps *components) *broker.Forwarder {
 
 // configure applies changes to the broker's dynamic configs.
 func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
+	if controller.AllowsJournal(next) {
+		n.dirs.EnableJournal()
+	}
 	if delta == nil || delta.Quotas {
 		n.quotas.Load(next.Quotas())
 	}

@@ -258,7 +258,7 @@ func (p *peers) startSession(ctx context.Context, comps *components) error {
 		Client: p.n.controllerClient, Interval: interval, Timeout: timeout,
 		Register: p.n.register, OfflineDirs: p.n.dirs.Failed, AwaitRoles: p.n.replicas.AwaitReconciled,
 		Cordoned: p.n.cordonedDirs, Space: func() controller.Space { return diskSpace(p.n) },
-		Logger: p.n.env.Logger,
+		OnOvertaken: p.n.closeOvertakenConnections, Logger: p.n.env.Logger,
 	})
 	p.session.Store(session)
 	comps.add("session", session.Run, nil)

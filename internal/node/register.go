@@ -138,7 +138,7 @@ func diskSpace(n *Node) controller.Space {
 		if d.Err != nil || d.ID == (protocol.UUID{}) {
 			continue
 		}
-		stalled := d.Health.Stall() != 0
+		stalled := d.Health.IsImpaired()
 		if stalled {
 			s.Stalled = append(s.Stalled, d.ID)
 		}

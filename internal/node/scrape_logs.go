@@ -20,7 +20,11 @@ func (n *Node) registerLogMetrics(recovery time.Duration) {
 		emit(metrics.RecoveryBytes, float64(c.RecoveredBytes.Load()))
 		emit(metrics.LogOpenFiles, float64(n.dirs.OpenFiles()))
 		for _, d := range n.dirs.Statuses() { // not in scrapeDirs, which blocks on a stalled disk
-			emit(metrics.LogDirStalled, metrics.Bool(d.Health.Stall() != 0), d.Path)
+			emit(metrics.LogDirStalled, metrics.Bool(d.Health.IsImpaired()), d.Path)
+			waits, _ := d.Health.CommitWaits()
+			emit(metrics.LogCommitWaits, float64(waits.Count), d.Path)
+			emit(metrics.LogCommitWaitSeconds, waits.Total.Seconds(), d.Path)
+			emit(metrics.LogCommitFlushWaitSeconds, waits.Flush.Seconds(), d.Path)
 		}
 	})
 	n.registerCounter(metrics.LogDirStalls, &c.Stalls)

@@ -29,10 +29,32 @@ func redirectClients(ctx context.Context, n *Node, stalls <-chan struct{}) error
 			}
 		case <-again:
 		}
-		if closed := n.server.CloseBlocked(age); closed > 0 {
-			n.env.Logger.Warn("closed connections with requests pending during a disk stall", "connections", closed)
-		}
+		n.closeBlockedConnections(age)
 	}
+}
+
+func (n *Node) closeBlockedConnections(age time.Duration) {
+	if closed := n.server.CloseBlocked(age); closed > 0 {
+		n.env.Logger.Warn("closed connections with requests pending during a disk stall", "connections", closed)
+	}
+}
+
+// overtakenRequestAge is how long a request may wait on a broker that cannot learn of its lost leaderships.
+const overtakenRequestAge = 250 * time.Millisecond
+
+// closeOvertakenConnections implements controller.SessionOptions.OnOvertaken. No role change will end the requests that wait.
+func (n *Node) closeOvertakenConnections() { n.closeBlockedConnections(overtakenRequestAge) }
+
+// reportSlowFlushes tells the controller at once, because producers wait until it has acted.
+func (n *Node) reportSlowFlushes() {
+	if s := n.peers.session.Load(); s != nil {
+		s.SendHeartbeatNow()
+	}
+}
+
+// hasSlowFlushes reports whether any log directory has slow flushes.
+func (n *Node) hasSlowFlushes() bool {
+	return slices.ContainsFunc(n.dirs.Statuses(), func(d commitlog.DirStatus) bool { return d.Health.HasSlowFlushes() })
 }
 
 // hasWorkingDir reports whether a log directory is neither offline nor stalled.

@@ -155,7 +155,7 @@ func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 		FS: n.env.FS, Dir: n.raftDir(), NodeOf: n.nodeOf(id),
 		DirectoryID: id, Log: n.env.Logger, Store: n.store,
 		OnProposed: n.metadata.proposed.Observe, OnApplied: n.metadata.apply,
-		SnapshotBytes: config.MetadataSnapshotBytes.In(n.static),
+		SnapshotBytes: config.MetadataSnapshotBytes.In(n.static), HasSlowDisk: n.hasSlowFlushes,
 	}
 	switch {
 	case n.peers != nil:
@@ -185,7 +185,7 @@ func (n *Node) build(comps *components) {
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Remote: remote, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
-		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static), SkipTxnFlushes: !config.TransactionFlushEnable.In(n.static),
+		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
 	}
 	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {

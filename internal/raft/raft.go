@@ -48,6 +48,9 @@ type Options struct {
 	// for Bootstrap.
 	AwaitBootstrap bool
 	Timing         Timing
+	// HasSlowDisk, if not nil, reports whether producers wait for a slow disk of this node. Only a change of the metadata can relieve
+	// them, so a leader then tolerates a much shorter stall than Timing.StallTimeout. It must not block.
+	HasSlowDisk func() bool
 
 	SegmentBytes     int           // 4 MiB
 	MaxEntryBytes    int           // 16 MiB; records of one proposal, encoded

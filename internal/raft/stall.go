@@ -48,13 +48,17 @@ func (s *stopwatch) exceeds(base time.Duration) bool {
 	return s.age() > min(base+2*s.latency(), max(base, maxBackoff))
 }
 
+// urgentStallTimeout replaces Timing.StallTimeout while Options.HasSlowDisk applies.
+const urgentStallTimeout = 100 * time.Millisecond
+
 // checkStalled detects a leader whose log write, vote write or entry application has been running for too long. Raft
 // does not notice this, because its heartbeats continue. The node is then muted so that the others elect a new
 // leader. When the operation completes, Raft finds its lease expired or its term stale; if no other leader was
 // elected, it may lead again.
 func (n *Node) checkStalled(inst *instance) {
 	age := max(inst.storage.writing.age(), n.fsm.applying.age())
-	stalled := inst.storage.writing.exceeds(n.opt.Timing.StallTimeout) || n.fsm.applying.exceeds(n.opt.Timing.StallTimeout)
+	isUrgent := inst.storage.writing.exceeds(urgentStallTimeout) && n.opt.HasSlowDisk != nil && n.opt.HasSlowDisk()
+	stalled := isUrgent || inst.storage.writing.exceeds(n.opt.Timing.StallTimeout) || n.fsm.applying.exceeds(n.opt.Timing.StallTimeout)
 	n.mu.Lock()
 	was, leader := n.stalled, n.leader
 	n.mu.Unlock()

@@ -20,7 +20,7 @@ type Appended struct {
 	Duplicate bool
 	// Committed reports that the high watermark has already passed the records.
 	Committed bool
-	// Unflushed reports that the topic is in durable mode and the records are not on disk yet, so even acks=1 must
+	// Unflushed reports that the topic has flush.messages=1 and the records are not on disk yet, so even acks=1 must
 	// wait.
 	Unflushed bool
 	// Unconfirmed reports that the broker has no lease, so acks=1 must wait until the followers confirm its
@@ -117,9 +117,6 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		out.AppendTime = a.MaxTimestamp // regardless of message.timestamp.type
 	} else {
 		p.replicas.ring.push(&p.tail, a.Generation, a.First, a.Last, v.Bytes, frame)
-		if record.Batch(v.Bytes).IsTransactional() {
-			l.txnEnd = a.Last + 1
-		}
 		l.recordAppend(p, a.First)
 		p.advanceHighWatermarkLocked(l)
 		p.Traffic.MessagesIn.Add(v.Records)
@@ -132,7 +129,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		out.wait = p.checkLeadershipLocked(l)
 		out.Unconfirmed = out.wait != nil
 	}
-	out.Unflushed = cfg.log.Durable() && p.log.FlushedOffset() <= a.Last
+	out.Unflushed = cfg.log.FlushMessages == 1 && p.log.FlushedOffset() <= a.Last
 	return out, nil
 }
 
@@ -149,6 +146,9 @@ func (p *Partition) trackCommitLocked(l *leader, a *Appended, await bool) {
 	}
 	if await && !a.Committed {
 		a.wait = l.addWaitLocked(a.Last + 1)
+		if p.config.Load().log.Durable() && !a.Duplicate {
+			a.wait.began, a.wait.flushTime = time.Now(), stillFlushing
+		}
 	}
 }
 

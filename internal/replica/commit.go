@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -18,6 +19,22 @@ type wait struct {
 	round  isr.Round     // the leadership check that must also be confirmed, or 0
 	done   chan struct{} // closed on completion, after err is set
 	err    error         // why the append may be lost, nil if it is committed
+
+	// began is the time of the append if the log is in durable mode, and otherwise zero. flushTime is how long the leader then took to
+	// flush the records, or stillFlushing.
+	began     time.Time
+	flushTime time.Duration
+}
+
+const stillFlushing = time.Duration(math.MaxInt64)
+
+// recordFlush notes that the leader has flushed all records below an offset.
+func (l *leader) recordFlush(flushed record.Offset) {
+	for _, w := range l.waits {
+		if w.flushTime == stillFlushing && w.offset <= flushed {
+			w.flushTime = time.Since(w.began)
+		}
+	}
 }
 
 func (w *wait) complete(err error) {
@@ -82,7 +99,11 @@ func (p *Partition) AwaitCommitted(ctx context.Context, a Appended, deadline tim
 	if a.wait == nil {
 		panic("BUG: no wait was registered for this append")
 	}
-	return p.await(ctx, a.wait, deadline)
+	err := p.await(ctx, a.wait, deadline)
+	if health := p.Health(); err == nil && health != nil && !a.wait.began.IsZero() {
+		health.RecordCommit(a.wait.began, a.wait.flushTime)
+	}
+	return err
 }
 
 // await blocks until w completes and returns its error, or REQUEST_TIMED_OUT.

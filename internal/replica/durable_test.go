@@ -123,7 +123,6 @@ func TestReadCommittedBoundaries(t *testing.T) {
 			f.create("t", 1)
 			p := f.partition("t", 0)
 			aborted := f.interleave(p)
-			f.awaitTxnFlush(p)
 			one := len(producerBatch(1, 0, 1, true))
 			for _, maxBytes := range []int{1, 2 * one, 3*one + 10, 5 * one, 1 << 20} {
 				for from := record.Offset(0); from < p.HighWatermark(); from++ {
@@ -220,38 +219,55 @@ func (f *fixture) checkCommitted(p *Partition, from record.Offset, maxBytes int,
 	}
 }
 
-// TestTransactionsAreFlushedWithoutFollowers checks that no other append pays for a flush.
-func TestTransactionsAreFlushedWithoutFollowers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, fixtureOptions{})
-		f.createOn("t", 1, []int32{1, 2}, 1)
-		p := f.partition("t", 0)
-		expect := func(when string, flushed, committed record.Offset) {
-			t.Helper()
+// TestWhatWaitsForTheDisk appends with acks=1 to a single replica whose disk hangs.
+func TestWhatWaitsForTheDisk(t *testing.T) {
+	for _, c := range []struct {
+		caching, flushMessages      string
+		commitWaits, leaderAckWaits bool
+	}{
+		{caching: "false", commitWaits: true},
+		{caching: "false", flushMessages: "10000", commitWaits: true},
+		{caching: "false", flushMessages: "1", commitWaits: true, leaderAckWaits: true},
+		{caching: "true"},
+		{caching: "true", flushMessages: "10000"},
+		{caching: "true", flushMessages: "1", commitWaits: true, leaderAckWaits: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			release := make(chan struct{})
+			f := newFixture(t, fixtureOptions{fs: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+				if op.Kind == vfs.OpDatasync && strings.HasSuffix(op.Path, ".log") {
+					<-release
+				}
+				return nil
+			})})
+			f.create("t", 1)
+			f.config(metadata.TopicResource, "t", "write.caching", c.caching)
+			f.config(metadata.TopicResource, "t", "flush.messages", c.flushMessages)
+			p := f.partition("t", 0)
+			a := f.mustAppend(p, 1, 10)
 			synctest.Wait()
-			if got := p.Log().FlushedOffset(); got != flushed || p.HighWatermark() != committed {
-				t.Errorf("%s: flushed %d and committed %d, want %d and %d", when, got, p.HighWatermark(), flushed, committed)
+			if commitWaits := p.HighWatermark() == 0; commitWaits != c.commitWaits || a.Unflushed != c.leaderAckWaits {
+				t.Errorf("%+v: the commit waits: %v; acks=1 waits: %v", c, commitWaits, a.Unflushed)
 			}
-		}
-		if _, err := f.produce(p, producerBatch(7, 0, 1, true)); err != nil {
-			t.Fatal(err)
-		}
-		expect("with a follower", 0, 0)
-		shrink := f.change(p)
-		shrink.Isr = []int32{1}
-		f.apply(shrink)
-		expect("after the ISR shrink", 1, 1)
-		f.mustAppend(p, 1, 10)
-		expect("outside the transaction", 1, 2)
-		f.shutdown()
-	})
+			close(release)
+			synctest.Wait()
+			if p.HighWatermark() != 1 {
+				t.Errorf("%+v: the record was never committed", c)
+			}
+			f.shutdown()
+		})
+	}
 }
 
 // TestFlushIsRetriedAfterFullDisk fails the flush of a rolled segment, for which a commit waits.
 func TestFlushIsRetriedAfterFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
+		appended := make(chan struct{})
 		f := newFixture(t, fixtureOptions{fs: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpDatasync && strings.HasSuffix(op.Path, ".log") {
+				<-appended
+			}
 			if full.Load() && op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, ".snapshot") {
 				return syscall.ENOSPC
 			}
@@ -259,10 +275,14 @@ func TestFlushIsRetriedAfterFullDisk(t *testing.T) {
 		})})
 		f.create("t", 1)
 		f.config(metadata.TopicResource, "t", "internal.segment.bytes", "100")
+		f.config(metadata.TopicResource, "t", "write.caching", "false")
 		p := f.partition("t", 0)
 		f.mustAppend(p, 1, 10)
+		synctest.Wait()
 		full.Store(true)
+		f.mustAppend(p, 1, 10)
 		a, err := f.produce(p, producerBatch(7, 0, 1, true))
+		close(appended)
 		synctest.Wait()
 		if err != nil || p.HighWatermark() != 1 {
 			t.Fatalf("got %v and the high watermark %d, want 1", err, p.HighWatermark())

@@ -103,9 +103,9 @@ func newFixture(tb testing.TB, o fixtureOptions) *fixture {
 	return f
 }
 
-// brokerConfig is the broker's configuration under an image.
+// brokerConfig is the broker's configuration under an image. With write caching, an append is committed before it returns.
 func brokerConfig(img *metadata.Image) *config.Broker {
-	return config.NewBroker(config.Map{}).WithDynamic(
+	return config.NewBroker(config.Map{"log.write.caching": "true"}).WithDynamic(
 		img.Config(metadata.Resource{Type: metadata.BrokerResource, Name: "1"}),
 		img.Config(metadata.Resource{Type: metadata.BrokerResource}))
 }
@@ -229,16 +229,6 @@ func (f *fixture) append(p *Partition, n, size int, allISR bool) (Appended, erro
 }
 
 // now is the wall clock of appends.
-// awaitTxnFlush waits until a partition without followers has committed the writes of transactions.
-func (f *fixture) awaitTxnFlush(p *Partition) {
-	if log := p.Log(); log.HighWatermark() < log.End() {
-		if err := log.WaitFlushed(f.Context(), log.End()); err != nil {
-			f.Error(err)
-		}
-		p.onFlush(log.End()) // the log wakes waiters before its owner
-	}
-}
-
 func (f *fixture) now() time.Time { return time.UnixMilli(2_000) }
 
 func (f *fixture) mustAppend(p *Partition, n, size int) Appended {

@@ -69,9 +69,6 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 	if !metadata.IsInternal(p.Topic) { // clients do not tail internal topics
 		p.replicas.ring.push(&p.tail, a.Generation, a.First, a.Last, b, nil)
 	}
-	if b.IsTransactional() || p.Topic == metadata.TransactionTopic {
-		l.txnEnd = a.Last + 1
-	}
 	l.recordAppend(p, a.First)
 	p.advanceHighWatermarkLocked(l)
 	out := Appended{

@@ -3,7 +3,6 @@ package replica
 import (
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
@@ -16,8 +15,6 @@ type leader struct {
 	waits []*wait
 	// confirmed is the latest round that all possible successors have acknowledged.
 	confirmed isr.Round
-	// txnEnd is the offset after this leader's last transactional batch, marker or record of the transaction log.
-	txnEnd record.Offset
 	// hasAbortedLost is set once abortLostTransactionsLocked has succeeded in this epoch.
 	hasAbortedLost bool
 }
@@ -50,26 +47,14 @@ func (p *Partition) endLeadershipLocked(epoch record.LeaderEpoch, l *leader) {
 // advanceHighWatermarkLocked advances the high watermark as far as the maximal ISR allows and wakes the requests
 // waiting for it.
 func (p *Partition) advanceHighWatermarkLocked(l *leader) {
-	end := p.acknowledgedEndLocked()
-	if flushed := p.log.FlushedOffset(); flushed < l.txnEnd && p.replicas.flushesTxns(p.state.ISRState.ISR) {
-		p.log.RequestFlush()
-		end = flushed
-	}
-	if l.AdvanceHighWatermark(&p.state, p.log, end, p.minISRLocked(), &l.rules) {
+	if l.AdvanceHighWatermark(&p.state, p.log, p.acknowledgedEndLocked(), p.minISRLocked(), &l.rules) {
 		l.completeWaits(p.log.HighWatermark())
 		p.markWatchesLocked()
 	}
 	p.confirmLocked(l)
 }
 
-// flushesTxns reports whether a partition with this ISR commits a transaction's writes only once they are on disk. A
-// transaction spans several logs, and each step relies on the previous one. Without a second replica, a power failure
-// could otherwise keep a later step and lose an earlier one (decision 0008).
-func (r *Replicas) flushesTxns(inSync []metadata.BrokerID) bool {
-	return len(inSync) < 2 && !r.skipTxnFlushes
-}
-
-// acknowledgedEndLocked returns the end offset that this replica acknowledges. In durable mode (flush.messages=1) it
+// acknowledgedEndLocked returns the end offset that this replica acknowledges. In durable mode (decision 0008) it
 // is the flushed offset, so that records that a power failure could lose are neither acknowledged nor read.
 func (p *Partition) acknowledgedEndLocked() record.Offset {
 	if p.config.Load().log.Durable() {

@@ -21,8 +21,8 @@ import (
 func (r *Replicas) Leased() bool { return r.lease == nil || r.lease() > 0 }
 
 // hasValidLease reports whether the lease shows that this broker's view of p is current. The controller moves
-// leadership off a stalled disk without waiting for the lease, and that disk may also hold the metadata log.
-func (p *Partition) hasValidLease() bool { return p.replicas.Leased() && p.Health().Stall() == 0 }
+// leadership off a stalled or slow disk without waiting for the lease, and that disk may also hold the metadata log.
+func (p *Partition) hasValidLease() bool { return p.replicas.Leased() && !p.Health().IsImpaired() }
 
 // A fetcherKey identifies one fetcher of one follower process, and so one connection.
 type fetcherKey struct {

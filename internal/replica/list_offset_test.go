@@ -36,7 +36,6 @@ func TestListOffsetByTimeHidesUnstableRecords(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	f.awaitTxnFlush(p)
 	if all, stable := offsetForTime(t, p, false), offsetForTime(t, p, true); all != 0 || stable != -1 {
 		t.Errorf("in an open transaction: offset %d, with read_committed %d, want 0 and -1", all,
 			stable)
@@ -46,7 +45,6 @@ func TestListOffsetByTimeHidesUnstableRecords(t *testing.T) {
 	if _, err := p.AppendInternal(m.Batch(), epoch, InternalAppend{}); err != nil {
 		t.Fatal(err)
 	}
-	f.awaitTxnFlush(p)
 	if stable := offsetForTime(t, p, true); stable != 0 {
 		t.Errorf("after the commit: offset %d, want 0", stable)
 	}

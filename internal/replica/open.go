@@ -185,23 +185,18 @@ func (r *Replicas) markOffline(p *Partition, reason offlineReason, msg string, e
 
 // prepareRecoveredLog prepares a log from an earlier run. In durable mode it flushes the log, whose tail may not be
 // on disk after an unclean shutdown. Otherwise the high watermark would stay below previously acknowledged records
-// until the next append. It also flushes what a transaction's next step may rely on; see flushesTxns.
+// until the next append.
 func (r *Replicas) prepareRecoveredLog(p *Partition, log *commitlog.Log, t *target) {
 	if log.TopicID() == (metadata.TopicID{}) && log.Err() == nil {
 		r.restoreTopicID(log, p)
 	}
 	log.SetOwner(logOwner(p))
+	if t.config.log.Durable() { // before SetConfig, which would request a separate flush for each log
+		if err := log.FlushRecovered(); err != nil { // the log dir is offline
+			r.logger.Error("failed to flush recovered log", "topic", p.Topic, "partition", p.Index, "error", err)
+		}
+	}
 	log.SetConfig(t.config.log)
-	_, hasOpenTxn := log.FirstUnstable()
-	holdsTxns := hasOpenTxn || p.Topic == metadata.TransactionTopic
-	needsFlush := t.config.log.Durable() || holdsTxns && r.flushesTxns(t.partition.ISR)
-	if !needsFlush || log.FlushedOffset() >= log.End() {
-		return
-	}
-	if err := log.Flush(); err != nil { // the log dir is offline
-		r.logger.Error("failed to flush recovered log", "topic", p.Topic,
-			"partition", p.Index, "error", err)
-	}
 }
 
 // chooseLogDir returns the directory of the partition's log or, with placed set, the directory in which to create
@@ -228,7 +223,7 @@ func (r *Replicas) dirLoads() []commitlog.DirStatus {
 	loads := r.dirs.Statuses()
 	for i := range loads {
 		dir := &loads[i]
-		dir.Full = dir.Full || dir.Health.Stall() != 0 || self != nil && slices.Contains(self.Cordoned, dir.ID)
+		dir.Full = dir.Full || dir.Health.IsImpaired() || self != nil && slices.Contains(self.Cordoned, dir.ID)
 		dir.Logs += r.queue.placed(dir.ID)
 	}
 	return loads

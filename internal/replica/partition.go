@@ -213,11 +213,12 @@ func (p *Partition) limitCleaner() commitlog.CleanerLimits {
 
 // onFlush is called by the log after a flush, with no lock held. In durable mode a flush lets a leader advance the
 // high watermark and a follower send its next fetch.
-func (p *Partition) onFlush(record.Offset) {
+func (p *Partition) onFlush(flushed record.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch r := p.role.(type) {
 	case *leader:
+		r.recordFlush(flushed)
 		p.advanceHighWatermarkLocked(r)
 	case *follower:
 		p.markWatchesLocked()

@@ -166,7 +166,6 @@ func (l *ledger) transaction(batches int, keep bool) {
 	if _, err := l.p.AppendInternal(marker.Batch(), epoch, InternalAppend{}); err != nil {
 		l.Error(err)
 	}
-	l.awaitTxnFlush(l.p)
 }
 
 // stale reports whether a record should have been compacted away, because its key has a later record below cleaned.
@@ -246,7 +245,6 @@ func TestKafka9807(t *testing.T) {
 			if _, err := f.produce(p, producerBatch(1, i, 1, true)); err != nil {
 				t.Error(err)
 			}
-			f.awaitTxnFlush(p)
 		}()
 		for !closed(begun) {
 			if got, _ := readCommitted(t, p, from); len(got) > 0 {
@@ -255,7 +253,6 @@ func TestKafka9807(t *testing.T) {
 		}
 		_, err := p.AppendInternal(record.Marker{ProducerID: 1}.Batch(), -1, InternalAppend{})
 		mustDo(t, err)
-		f.awaitTxnFlush(p)
 	}
 }
 

@@ -145,7 +145,6 @@ func (w *workload) run(n int) {
 		if steps[step].do(w) {
 			w.reads.did[steps[step].name]++
 		}
-		w.awaitTxnFlush(w.p)
 		w.verify()
 		if w.Failed() {
 			w.Fatalf("step %d: %s", i, steps[step].name)

@@ -38,8 +38,6 @@ type Replicas struct {
 	onRoleChange func(*Partition)
 	onRetire     func(*commitlog.Log)
 
-	skipTxnFlushes bool
-
 	mu     sync.RWMutex
 	byName map[string]*topic
 	byID   map[metadata.TopicID]*topic
@@ -84,8 +82,6 @@ type Options struct {
 	// OnRetire, if not nil, receives the quarantined log of a replica that was rebuilt or removed, and must delete it
 	// once it is redundant. It must not block. If it is nil, such a log is deleted immediately.
 	OnRetire func(*commitlog.Log)
-	// SkipTxnFlushes commits the writes of transactions without a flush even if no follower is in sync.
-	SkipTxnFlushes bool
 }
 
 // New returns an empty set. The first Apply populates it.
@@ -93,7 +89,7 @@ func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger, remote: o.Remote,
 		ring: &tailRing{budget: o.TailRing, expiryInterval: tailExpiryInterval}, lease: o.Lease, session: o.Session,
-		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag, skipTxnFlushes: o.SkipTxnFlushes,
+		onRoleChange: o.OnRoleChange, onRetire: o.OnRetire, maxLag: o.MaxLag,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
 	}
 	if r.onRoleChange == nil {

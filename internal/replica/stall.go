@@ -25,10 +25,10 @@ func (p *Partition) assignment() *metadata.Partition {
 	return &metadata.Partition{Leader: metadata.NoLeader}
 }
 
-// Suspended reports whether p's log directory is stalled and p is outside the ISR. Such a follower
+// Suspended reports whether p's log directory is stalled or slow, and p is outside the ISR. Such a follower
 // must not fetch: if its partition is idle, that would readmit it. It does not block.
 func (p *Partition) Suspended() bool {
-	return p.Health().Stall() != 0 && !slices.Contains(p.assignment().ISR, p.replicas.store.Self())
+	return p.Health().IsImpaired() && !slices.Contains(p.assignment().ISR, p.replicas.store.Self())
 }
 
 // checkStall returns an error if p cannot serve a client because its log directory is stalled:

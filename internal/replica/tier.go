@@ -472,7 +472,6 @@ func (p *Partition) abortLostTransactionsLocked(l *leader, settledBelow int64) e
 			if err != nil {
 				return err
 			}
-			l.txnEnd = a.Last + 1
 			l.recordAppend(p, a.First)
 			p.replicas.logger.Warn("aborted a transaction in tiered storage, because the log has lost its outcome",
 				"topic", p.Topic, "partition", p.Index, "producer_id", s.ID, "first_offset", s.TxnStart)

@@ -105,6 +105,7 @@ func logConfig(l config.Lookup) commitlog.LogConfig {
 		Compact:           slices.Contains(policy, "compact"),
 		RetentionBytes:    config.RetentionBytes.In(l),
 		RetentionAge:      orUnlimited(config.RetentionMs.In(l)),
+		WriteThrough:      !config.WriteCaching.In(l),
 		FlushMessages:     config.FlushMessages.In(l),
 		FlushAge:          config.FlushMs.In(l),
 		FileDeleteDelay:   config.FileDeleteDelayMs.In(l),

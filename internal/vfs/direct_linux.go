@@ -2,7 +2,7 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-// setDirect turns direct I/O on or off for a descriptor that was opened for reading.
+// setDirect turns direct I/O on or off for a descriptor.
 func setDirect(fd uintptr, on bool) error {
 	flags := 0
 	if on {

@@ -1,9 +1,10 @@
 package vfs
 
 import (
+	"io"
 	"os"
 	"syscall"
-	_ "unsafe" // for go:linkname
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,4 +44,34 @@ func fsync(f *os.File) error {
 
 func datasync(f *os.File) error {
 	return onDescriptor(f, "fdatasync", func(fd int) error { return callBlocking(unix.SYS_FDATASYNC, fd) })
+}
+
+// writeSynchronously writes b at a position, and returns when it is durable.
+func writeSynchronously(fd uintptr, b []byte, off int64) error {
+	for len(b) > 0 {
+		vector := unix.Iovec{Base: &b[0]}
+		vector.SetLen(len(b))
+		n, errno := writeBlocking(fd, &vector, off)
+		switch {
+		case errno == unix.EINTR:
+		case errno != 0:
+			return errno
+		case n == 0:
+			return io.ErrShortWrite
+		default:
+			b, off = b[n:], off+int64(n)
+		}
+	}
+	return nil
+}
+
+// writeBlocking is like callBlocking for pwritev2. A kernel with 64-bit words ignores the argument for the position's upper half.
+//
+//go:nosplit
+//go:norace
+func writeBlocking(fd uintptr, vector *unix.Iovec, off int64) (int, syscall.Errno) {
+	entersyscallblock()
+	n, _, errno := syscall.RawSyscall6(unix.SYS_PWRITEV2, fd, uintptr(unsafe.Pointer(vector)), 1, uintptr(off), uintptr(off>>32), unix.RWF_DSYNC)
+	exitsyscall()
+	return int(n), errno
 }

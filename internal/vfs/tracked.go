@@ -22,7 +22,8 @@ type InFlight struct {
 	running    [2]atomic.Int64
 }
 
-func (f *InFlight) begin() *atomic.Int64 {
+// Begin records the start of an operation. The caller must add -1 to the result when the operation ends.
+func (f *InFlight) Begin() *atomic.Int64 {
 	n := &f.running[f.generation.Load()%2]
 	n.Add(1)
 	return n
@@ -74,7 +75,7 @@ func (t *trackedFS) open(open func(string) (File, error), name string, writable 
 	if writable {
 		kind = &a.Writes
 	}
-	defer kind.begin().Add(-1)
+	defer kind.Begin().Add(-1)
 	f, err := open(name)
 	if err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (t *trackedFS) OpenWrite(name string) (File, error) { return t.open(t.FS.Op
 func (t *trackedFS) Open(name string) (File, error)      { return t.open(t.FS.Open, name, false) }
 
 func (t *trackedFS) Usage(dir string) (total, free int64, err error) {
-	defer t.activityOf(dir).Reads.begin().Add(-1)
+	defer t.activityOf(dir).Reads.Begin().Add(-1)
 	return t.FS.Usage(dir)
 }
 
@@ -99,17 +100,17 @@ type trackedFile struct {
 }
 
 func (f *trackedFile) ReadAt(b []byte, off int64) (int, error) {
-	defer f.activity.Reads.begin().Add(-1)
+	defer f.activity.Reads.Begin().Add(-1)
 	return f.File.ReadAt(b, off)
 }
 
 func (f *trackedFile) WriteAt(b []byte, off int64) (int, error) {
-	defer f.activity.Writes.begin().Add(-1)
+	defer f.activity.Writes.Begin().Add(-1)
 	return f.File.WriteAt(b, off)
 }
 
 func (f *trackedFile) Preallocate(off, n int64) error {
-	defer f.activity.Writes.begin().Add(-1)
+	defer f.activity.Writes.Begin().Add(-1)
 	return f.File.Preallocate(off, n)
 }
 

@@ -43,6 +43,9 @@ func (l *LogBuffer) String() string {
 	return l.b.String()
 }
 
+// SmallJournalBytes is a log.journal.max.bytes with which a short test reuses the journal many times.
+const SmallJournalBytes = "262144"
+
 // Broker is an in-process broker with its own in-memory network.
 type Broker struct {
 	host *virtualnet.Host
@@ -56,6 +59,7 @@ func StartBroker(fs vfs.FS, configs config.Map) (*Broker, error) {
 	cfg := config.Map{
 		"listeners": "PLAINTEXT://" + brokerAddress, "admin.listener": "", "log.dirs": DataDir,
 		"auto.create.topics.enable": "false", "log.retention.check.interval.ms": "3600000",
+		"log.journal.max.bytes": SmallJournalBytes,
 	}
 	maps.Copy(cfg, configs)
 	b := &Broker{host: virtualnet.New().Host(brokerHost), Log: new(LogBuffer)}

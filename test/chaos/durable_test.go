@@ -177,13 +177,13 @@ func TestMarkersAreAcknowledgedAfterCommit(t *testing.T) {
 func TestTransactionLatencyOnSlowDisk(t *testing.T) {
 	const syncTime, partitions, transactions = 5 * time.Millisecond, 48, 10
 	for _, tc := range []struct {
-		flushEnable        string
+		caching            string
 		minSyncs, maxSyncs int
 	}{
-		{flushEnable: "true", minSyncs: 3, maxSyncs: 5},
-		{flushEnable: "false", minSyncs: 0, maxSyncs: 0},
+		{caching: "false", minSyncs: 3, maxSyncs: 5},
+		{caching: "true", minSyncs: 0, maxSyncs: 0},
 	} {
-		t.Run("transaction.flush.enable="+tc.flushEnable, func(t *testing.T) {
+		t.Run("log.write.caching="+tc.caching, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
 					if op.Kind == vfs.OpDatasync {
@@ -191,7 +191,7 @@ func TestTransactionLatencyOnSlowDisk(t *testing.T) {
 					}
 					return nil
 				})
-				b := MustStartBroker(t, fs, config.Map{"transaction.flush.enable": tc.flushEnable})
+				b := MustStartBroker(t, fs, config.Map{"log.write.caching": tc.caching})
 				defer func() { Must(t, b.Stop()) }()
 				admin := b.Client(t)
 				defer admin.Close()

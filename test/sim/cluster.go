@@ -55,7 +55,8 @@ type Cluster struct {
 func New(t *testing.T, seed uint64, n int, configs config.Map) *Cluster {
 	c := &Cluster{
 		t: t, Net: virtualnet.New(), seed: seed, configs: config.Map{
-			"admin.listener": "", "cluster.secret": "the secret of all machines in this test",
+			"log.journal.max.bytes": "262144", // A short test then reuses the journal many times.
+			"admin.listener":        "", "cluster.secret": "the secret of all machines in this test",
 			"cluster.bootstrap.expect": fmt.Sprint(n), "log.dirs": "/data", "num.replica.fetchers": "4",
 		},
 		epochs: epochs{leaders: make(map[int64]string), last: make(map[string]int64)},

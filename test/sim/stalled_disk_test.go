@@ -157,12 +157,12 @@ func isDataSync(op vfs.Op) bool {
 func TestStalledDiskFailsOver(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		flushMessages string
-		busy          bool
-	}{"idle": {"1000000", false}, "durable": {"1", true}} {
+		caching string
+		busy    bool
+	}{"idle": {"true", false}, "durable": {"false", true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newStallTest(t, config.Map{"log.flush.interval.messages": test.flushMessages})
+				s := newStallTest(t, config.Map{"log.write.caching": test.caching})
 				s.create("led", 3, 1, 2)
 				s.create("followed", 1, 2, 3)
 				s.create("sole", 3)
@@ -211,7 +211,7 @@ func TestSlowDiskKeepsLeadership(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newStallTest(t, config.Map{"log.flush.interval.ms": "1000"})
+				s := newStallTest(t, config.Map{"log.write.caching": "true", "log.flush.interval.ms": "1000"})
 				s.create("t", 3, 1, 2)
 				s.c.Machines[2].setDiskHook(func(op vfs.Op) error {
 					if isDataSync(op) {
@@ -234,7 +234,7 @@ func TestSlowDiskKeepsLeadership(t *testing.T) {
 func TestAllDisksStall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStallTest(t, config.Map{})
+		s := newStallTest(t, config.Map{"log.write.caching": "true"})
 		s.create("t", 1, 2, 3)
 		var resumes []func()
 		for broker := 1; broker <= 3; broker++ {
