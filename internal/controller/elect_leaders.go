@@ -180,7 +180,23 @@ func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable
 	}
-	return uncleanLeaderRecord(img, t, p, logs.longest(t.ID, p.ID, candidates)), nil
+	return uncleanLeaderRecord(img, t, p, logs.longest(t.ID, p.ID, withoutDiverged(t, p, logs, candidates))), nil
+}
+
+// withoutDiverged removes the candidates whose logs may lack committed records that another candidate has. A replica that had left the
+// ISR can end with uncommitted records of a later leader epoch than any committed one, which would make its log the longest. So it stays
+// a candidate only if it ends in no later epoch than the longest log of the last ISR, or if that log is empty.
+func withoutDiverged(t *metadata.Topic, p *metadata.Partition, logs replicaLogs, candidates []metadata.BrokerID) []metadata.BrokerID {
+	outsiders := minus(candidates, slices.Concat(p.ISR, p.ELR, p.LastKnownELR))
+	members := minus(candidates, outsiders)
+	if len(members) == 0 {
+		return candidates
+	}
+	epochOf := func(id metadata.BrokerID) int32 { return logs.end(replicaLog{t.ID, p.ID, id}).epoch }
+	lastEpoch := epochOf(logs.longest(t.ID, p.ID, members))
+	return slices.DeleteFunc(candidates, func(id metadata.BrokerID) bool {
+		return lastEpoch >= 0 && epochOf(id) > lastEpoch && slices.Contains(outsiders, id)
+	})
 }
 
 // uncleanOrder returns a partition's replicas in preference order, with two exceptions. The last known ELR comes

@@ -33,9 +33,9 @@ func (m *model) canCompareLogs(s *state) bool {
 	return members != 0
 }
 
-// findLongestLog returns the member of the last known ELR that electForOfflinePartitions chooses after crashes. It
-// compares the leader epochs of the last records and then the end offsets. canCompareLogs must be true, and no clean
-// election may be possible.
+// findLongestLog returns the replica that electUnclean chooses after crashes. It compares the leader epochs of the last
+// records and then the end offsets, and omits the replicas that withoutDiverged omits. canCompareLogs must be true, and
+// no clean election may be possible.
 func (m *model) findLongestLog(s *state) uint8 {
 	var members, others []uint8
 	for id := range uint8(brokers) {
@@ -43,13 +43,17 @@ func (m *model) findLongestLog(s *state) uint8 {
 		case !m.canReportLog(s, id):
 		case m.newest(s).lastELR.has(id):
 			members = append(members, id)
-		case m.disabled.lastKnownELR:
+		default:
 			others = append(others, id)
 		}
 	}
-	return slices.MaxFunc(slices.Concat(members, others), func(a, b uint8) int {
+	byLength := func(a, b uint8) int {
 		return cmp.Or(cmp.Compare(s.lastWrittenEpoch(a), s.lastWrittenEpoch(b)), cmp.Compare(s.nodes[a].end, s.nodes[b].end))
-	})
+	}
+	if lastEpoch := s.lastWrittenEpoch(slices.MaxFunc(members, byLength)); lastEpoch > 0 && !m.disabled.lastKnownELR {
+		others = slices.DeleteFunc(others, func(id uint8) bool { return s.lastWrittenEpoch(id) > lastEpoch })
+	}
+	return slices.MaxFunc(slices.Concat(members, others), byLength)
 }
 
 // lastWrittenEpoch returns the leader epoch of a broker's last record, or 0 if its log is empty.

@@ -183,7 +183,7 @@ var allRules = []rule{
 		budgetOf(records, outages),
 	},
 	{
-		"last-known-elr", "the longest log after crashes is chosen among the replicas that had all committed records",
+		"last-known-elr", "a replica outside the last known ELR cannot win an election with a later leader epoch",
 		rules{lastKnownELR: true},
 		budgetOf(records, records, fences, fences, outages),
 	},
