@@ -59,7 +59,8 @@ func (d *logDir) probeUntilRecovered(ctx context.Context, interval time.Duration
 		if sleep(ctx, interval) != nil {
 			return
 		}
-		if quick++; d.timeProbe(interval) >= quickProbeChecks {
+		quick++
+		if d.timeProbe(interval) >= quickProbeChecks {
 			quick = 0
 		}
 	}
