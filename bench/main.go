@@ -180,6 +180,9 @@ func planJobs(opt options) ([]job, error) {
 			if !opt.short {
 				settings.apply(&j, opt.set)
 			}
+			if opt.publish && !opt.set["brokers"] && w.brokers > 1 && !w.ownBrokers { // These rows write records while they measure.
+				j.variants = []string{jocko, jockoCaching, kafka}
+			}
 			jobs = append(jobs, j)
 		}
 	}
@@ -202,7 +205,7 @@ func parse() (opt options, list bool, err error) {
 	flag.StringVar(&opt.placement, "placement", "",
 		"pinned (broker on CPU 0, client on CPU 1), free, or both; each workload has its own default")
 	flag.StringVar(&variantList, "brokers", "jocko,kafka",
-		"which of kafka, jocko, kafka-ssl and jocko-plaintext to run; with one there are no ratios")
+		"which of jocko, jocko-caching, jocko-plaintext, kafka, kafka-flushing and kafka-ssl to run; with one there are no ratios")
 	flag.DurationVar(&opt.warm, "warm", defaultWarmUp,
 		"warm-up of a Kafka cluster; the other warm-ups are fractions of it, and 0 disables them")
 	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run; a published workload has its own default")

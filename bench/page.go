@@ -147,14 +147,14 @@ func (set resultSet) renderTable(rows []row) string {
 		res := set[r.workload]
 		j, k := res.spread(jocko, r.value), res.spread(kafka, r.value)
 		if j.measured() {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %d |\n",
-				r.title, r.unit, j, k, formatFigure(j.over(k).median), r.compare(res), len(res.Runs[jocko]))
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %d | %s |\n", r.title, r.unit, j, k,
+				formatFigure(j.over(k).median), r.compare(res), len(res.Runs[jocko]), res.spread(jockoCaching, r.value))
 		}
 	}
 	if b.Len() == 0 {
 		return ""
 	}
-	return "| Workload | Unit | Jocko | Kafka | Ratio | Jocko is | Runs |\n|---|---|---|---|---|---|---|\n" + b.String()
+	return "| Workload | Unit | Jocko | Kafka | Ratio | Jocko is | Runs | Jocko with write caching |\n|---|---|---|---|---|---|---|---|\n" + b.String()
 }
 
 // renderDeficits lists the rows in which Jocko is not ahead.
@@ -221,11 +221,15 @@ func (set resultSet) renderSummary() string {
 	var b strings.Builder
 	for _, r := range mainRows {
 		if res := set[r.workload]; r.flags&inReadme != 0 && r.compare(res) != "" {
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", r.title, r.quote(res, jocko), r.quote(res, kafka))
+			caching := "-"
+			if res.spread(jockoCaching, r.value).measured() {
+				caching = r.quote(res, jockoCaching)
+			}
+			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", r.title, r.quote(res, jocko), r.quote(res, kafka), caching)
 		}
 	}
 	if b.Len() == 0 {
 		return noResults
 	}
-	return "| | Jocko | Kafka 4.4 |\n|---|---|---|\n" + b.String()
+	return "| | Jocko | Kafka 4.4, which does not flush | Jocko with write caching |\n|---|---|---|---|\n" + b.String()
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/commitlog/journal"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -89,6 +90,7 @@ var previousFlag = flag.String("faults.previous", "",
 const (
 	beforeMirrors = controller.JockoVersion + "=5"
 	beforeBackups = controller.JockoVersion + "=6"
+	beforeJournal = controller.JockoVersion + "=8"
 	thisBuild     = ""
 )
 
@@ -321,6 +323,47 @@ func TestTieringDuringUpgrade(t *testing.T) {
 	written := <-acked
 	within(t, time.Minute, hasEvicted)
 	c.check(at[0], written)
+}
+
+// TestJournalDuringUpgrade checks the gate of level 9. No broker has a journal while a rollback is possible, and the previous version
+// does not start on the journal of a broker that has crashed.
+func TestJournalDuringUpgrade(t *testing.T) {
+	tier.Integration(t)
+	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
+	o := &operator{Cluster: c, binary: buildJocko(t)}
+	for _, p := range c.Brokers {
+		installBuild(p, beforeJournal)
+	}
+	c.StartAll()
+	at := c.createSpreadTopic("t")
+	stop := make(chan struct{})
+	acked := c.write(at[0], stop)
+	findJournal := func(p *Process) error {
+		_, err := os.Stat(filepath.Join(config.Dirs(p.configs)[0], journal.FileNames[0]))
+		return err
+	}
+	for _, p := range c.Brokers {
+		c.restartWithBuild(p, thisBuild)
+	}
+	for i, p := range c.Brokers {
+		if findJournal(p) == nil {
+			t.Errorf("broker %d has a journal although the level was not raised", i+1)
+		}
+	}
+
+	o.run("cluster", "upgrade")
+	last := c.Brokers[2]
+	within(t, time.Minute, func() error { return findJournal(last) })
+	last.Kill()
+	installBuild(last, beforeJournal)
+	if _, err := last.TryStart(); err == nil || findJournal(last) != nil {
+		t.Error("the previous version started on a journal, or removed it")
+	}
+	installBuild(last, thisBuild)
+	last.Start()
+	c.awaitInSync("t")
+	close(stop)
+	c.check(at[0], <-acked)
 }
 
 // writeCheckpoint requests a complete checkpoint through the first broker.
