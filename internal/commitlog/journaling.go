@@ -70,6 +70,18 @@ func (l *Log) awaitsJournalLocked() bool {
 	return s.journaled != nil && s.journaled.accepted == s.size
 }
 
+// quickRound is the duration below which a write to the journal takes less time than a request to another broker.
+const quickRound = 500 * time.Microsecond
+
+// AwaitsQuickFlush reports whether the log's last append is about to become durable through a journal on a quick disk. It does not block.
+func (l *Log) AwaitsQuickFlush() bool {
+	if l.unflushed() <= 0 || l.logDir().journal.MinLatency() >= quickRound || !l.mu.TryLock() {
+		return false
+	}
+	defer l.mu.Unlock()
+	return l.awaitsJournalLocked()
+}
+
 // findDurableEndLocked returns the offset below which the journal and the file together hold the log, or 0 if the journal adds nothing.
 func (j *journaledSegment) findDurableEndLocked() record.Offset {
 	if j == nil || j.run.From > max(j.durable, j.segment.syncedSize) {

@@ -181,5 +181,15 @@ func (l *Log) scheduleFlushesLocked() {
 	}
 }
 
+// UnsyncedBytes returns the bytes that have not been synced in place, in the segments that have unflushed records.
+func (l *Log) UnsyncedBytes() (n int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segments[max(l.segments.floor(l.FlushedOffset()), 0):] {
+		n += s.size - max(s.syncedSize, 0)
+	}
+	return n
+}
+
 // unflushed returns the number of offsets above the flushed offset.
 func (l *Log) unflushed() int64 { return l.end.Load() - l.flushed.Load() }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -104,6 +105,43 @@ func TestDurableModeCommitsAfterFlush(t *testing.T) {
 		}
 		if err := p.AwaitCommitted(t.Context(), a, time.Now()); err != nil {
 			t.Errorf("AwaitCommitted for a committed append: %v", err)
+		}
+		f.shutdown()
+	})
+}
+
+func TestFollowerFetchesAheadOnlyWhileCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &gate{}
+		f := newFixture(t, fixtureOptions{fs: vfs.NewFault(vfs.NewVolatile(), g.check)})
+		f.createOn("t", 1, []int32{1, 2}, 2)
+		f.config(metadata.TopicResource, "t", "write.caching", "false")
+		p := f.partition("t", 0)
+		receive := func(size int, lag record.Offset) (ready bool) {
+			b := record.NewBuilder(record.None, 0)
+			b.Append(1, nil, make([]byte, size))
+			batch := record.Batch(b.Build())
+			batch.SetBaseOffset(p.Log().End())
+			batch.SetLeaderEpoch(0)
+			mustDo(t, p.AppendAsFollower(0, FetchedData{Records: batch, HighWatermark: batch.NextOffset() + lag}))
+			synctest.Wait()
+			_, ready, err := p.NextFetch(0)
+			mustDo(t, err)
+			return ready
+		}
+		g.close()
+		if !receive(10, 1) {
+			t.Error("a follower below the high watermark waited for its flush")
+		}
+		if receive(10, 0) {
+			t.Error("a follower reported an unflushed position that admits it to the ISR")
+		}
+		if receive(maxCatchUpUnflushed, 1) {
+			t.Error("a follower fetched too far ahead of its flushes")
+		}
+		g.open()
+		if !receive(10, 0) {
+			t.Error("a follower did not fetch after its flush")
 		}
 		f.shutdown()
 	})

@@ -51,9 +51,14 @@ func (p *Partition) followerLocked(epoch record.LeaderEpoch) (*follower, error) 
 	return nil, protocol.ErrNotLeaderOrFollower // this replica is the leader
 }
 
+// maxCatchUpUnflushed is the number of bytes by which a follower that is catching up may fetch ahead of its flushes. It keeps such a
+// follower from filling the disk's queue, behind which the producers of other partitions would wait.
+const maxCatchUpUnflushed = 8 << 20
+
 // NextFetch returns the follower's next fetch position in the given epoch. In durable mode, ready is false until the
-// fetched records are flushed, because a fetch acknowledges everything below its offset. The partition's watches are
-// marked when the flush completes. It fails only if the replica cannot follow in that epoch; see Partition.
+// fetched records are flushed, because a fetch acknowledges everything below its offset. A position below the leader's high watermark
+// commits nothing and admits no replica to the ISR, so a follower that is catching up need not wait. The partition's watches are
+// marked when a flush completes. It fails only if the replica cannot follow in that epoch; see Partition.
 func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, ready bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,7 +74,10 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 	// responding until it catches up.
 	// Records that are kept for tiered storage were not deleted, so they must not keep this replica out of the ISR.
 	at.LogStart = max(p.log.FlushedStart(), min(f.keptBelow, at.Offset))
-	return at, p.acknowledgedEndLocked() >= at.Offset, nil
+	if p.acknowledgedEndLocked() >= at.Offset {
+		return at, true, nil
+	}
+	return at, at.Offset < f.leaderHighWatermark && p.log.UnsyncedBytes() <= maxCatchUpUnflushed, nil
 }
 
 // FetchedData is the partition data in a leader's response to a follower fetch.

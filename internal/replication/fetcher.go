@@ -333,6 +333,7 @@ func (f *fetcher) start(ctx context.Context, slot **call, m *protocol.FetchReque
 		f.watcher.Mute() // the appends mark their own partitions
 		defer f.watcher.Unmute()
 		f.handleResponse(response, frame)
+		f.awaitQuickFlushes(ctx)
 		return f.continueCall(slot, c)
 	}
 	f.group.tasks.Go(func() {

@@ -180,9 +180,9 @@ func (r *replica) acknowledgedEnd() record.Offset {
 }
 
 // isReadyToFetch reports whether the follower may send its position, which acknowledges every record below it, as
-// Partition.NextFetch does.
-func (r *replica) isReadyToFetch() bool {
-	return r.acknowledgedEnd() == r.end || r.m.disabled.followerFlush
+// Partition.NextFetch does. leaderHighWatermark is at least the one that the leader has last sent.
+func (r *replica) isReadyToFetch(leaderHighWatermark uint8) bool {
+	return r.acknowledgedEnd() == r.end || r.end < record.Offset(leaderHighWatermark) || r.m.disabled.followerFlush
 }
 
 // fetchRequest returns the replica's next fetch.

@@ -61,7 +61,7 @@ func (m *model) fetch(s *state, id uint8) (a fetchResponse, ok bool) {
 		return fetchResponse{}, false
 	}
 	follower := m.open(s, id)
-	if !follower.isReadyToFetch() {
+	if !follower.isReadyToFetch(s.nodes[own.leader].hw) {
 		return fetchResponse{}, false
 	}
 	report := follower.fetchRequest()

@@ -3,6 +3,7 @@ package journal
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -58,6 +59,8 @@ const (
 type Journal struct {
 	opt  Options
 	wake chan struct{} // tells Run that a journal is wanted, that a half is full, or that a round has failed
+
+	minLatency atomic.Int64 // see MinLatency
 
 	mu      sync.Mutex
 	changed sync.Cond // signals that a round has been reported, or that the state or the halves have changed

@@ -175,6 +175,8 @@ func (j *Journal) writeLocked(r *round) {
 	j.mu.Lock()
 	r.stage, r.err, q.latency = written, err, took
 	q.writers--
+	// A busy CPU makes many rounds look slow, so the estimate falls at once, but rises by only an eighth for each round.
+	j.minLatency.Store(int64(min(took, j.MinLatency()*9/8+time.Microsecond)))
 }
 
 // reportLocked tells the owners the outcome of the oldest rounds, as far as those are written, unless another goroutine is doing so.
@@ -209,6 +211,9 @@ func (j *Journal) reportLocked() {
 		j.changed.Broadcast()
 	}
 }
+
+// MinLatency estimates how long the disk takes for a round. It does not block.
+func (j *Journal) MinLatency() time.Duration { return time.Duration(j.minLatency.Load()) }
 
 // awaitRoundsLocked blocks until the outcome of all rounds in h has been reported. h must not receive further rounds.
 func (j *Journal) awaitRoundsLocked(h *half) {

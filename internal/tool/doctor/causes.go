@@ -95,7 +95,8 @@ var adviceByKind = map[health.Kind]advice{
 	health.FlushesDominate: {
 		check: "disks",
 		fix: "A write is acknowledged only once it is on disk. If that is too slow, use a faster disk, or set write.caching=true " +
-			"on the topics that may lose their latest records in a power failure.",
+			"on the topics that may lose their latest records in a power failure. If you have upgraded the cluster, " +
+			"first run `jocko cluster upgrade`, which makes small writes faster.",
 	},
 	health.DiskFull: {
 		check: "disks", show: "jocko explain disk", fix: "The disk rejects writes. " + relieveDisk,
