@@ -8,8 +8,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// durable reports whether a topic flushes every append and so never loses acknowledged records.
-func durable(configs map[string]string) bool { return configs["flush.messages"] == "1" }
+// durable reports whether a topic never loses records that were acknowledged with acks=all.
+func durable(configs map[string]string) bool {
+	return configs["write.caching"] != "true" || durableWithAcksOne(configs)
+}
+
+// durableWithAcksOne reports whether that also holds for acks=1.
+func durableWithAcksOne(configs map[string]string) bool { return configs["flush.messages"] == "1" }
 
 // TopicState is a topic's metadata.
 type TopicState struct {

@@ -121,7 +121,11 @@ func (s *DiskWorkload) Write(w *WorkloadStream) error {
 		k := RecordID{first.Stream, first.Number + int32(i)}
 		b.Append(time.Now().UnixMilli(), k.Key(), k.Value(s.rnd.IntN(size)))
 	}
-	offset, err := s.c.Produce(w.s.to, b.Build(), []int16{1, -1}[s.rnd.IntN(2)])
+	acks := []int16{1, -1}[s.rnd.IntN(2)]
+	if configs := s.names[w.s.to.Topic]; durable(configs) && !durableWithAcksOne(configs) {
+		acks = -1 // The checks accept no loss in this topic, and acks=1 does not wait for the disk.
+	}
+	offset, err := s.c.Produce(w.s.to, b.Build(), acks)
 	if err != nil {
 		w.producer = -1 // the outcome is unknown, so the sequence numbers cannot be reused
 		return err
@@ -132,18 +136,19 @@ func (s *DiskWorkload) Write(w *WorkloadStream) error {
 
 // CreateTopics creates the initial topics. It fails like Create.
 func (s *DiskWorkload) CreateTopics() error {
-	for name, configs := range map[string]map[string]string{
-		"durable": {"flush.messages": "1"}, "rolled": {
-			"internal.segment.bytes": "20000",
-			"index.interval.bytes":   "1000",
-		},
-		"plain": {}, "both": {
-			"flush.messages": "1", "internal.segment.bytes": "20000",
-			"index.interval.bytes": "1000",
-		},
+	for _, topic := range []struct {
+		name       string
+		partitions int32
+		configs    map[string]string
+	}{
+		{"default", 2, map[string]string{}},
+		{"rolled", 2, map[string]string{"internal.segment.bytes": "20000", "index.interval.bytes": "1000"}},
+		{"flushed", 1, map[string]string{"flush.messages": "1", "internal.segment.bytes": "20000", "index.interval.bytes": "1000"}},
+		{"cached", 1, map[string]string{"write.caching": "true"}},
+		{"cached-rolled", 1, map[string]string{"write.caching": "true", "internal.segment.bytes": "20000", "index.interval.bytes": "1000"}},
 	} {
-		if err := s.Create(name, 1+int32(len(configs)%2), configs); err != nil {
-			return fmt.Errorf("create %s: %w", name, err)
+		if err := s.Create(topic.name, topic.partitions, topic.configs); err != nil {
+			return fmt.Errorf("create %s: %w", topic.name, err)
 		}
 	}
 	return nil
@@ -156,7 +161,7 @@ func (s *DiskWorkload) Step() error {
 		return s.Write(s.writers[s.rnd.IntN(len(s.writers))])
 	case n < 84:
 		s.ordinal++
-		configs := []map[string]string{{}, {"flush.messages": "1"}}[s.rnd.IntN(2)]
+		configs := []map[string]string{{}, {}, {"write.caching": "true"}, {"flush.messages": "1", "write.caching": "true"}}[s.rnd.IntN(4)]
 		return s.Create(fmt.Sprintf("extra-%d", s.ordinal), 1, configs)
 	case n < 87:
 		return s.delete(false)
@@ -276,7 +281,7 @@ func (s *DiskWorkload) allowedStates(op int64) []map[string]TopicState {
 	return out
 }
 
-// Check validates what a broker serves after a crash at op. If powerLost is set, unflushed records may be missing.
+// Check validates what a broker serves after a crash at op. If powerLost is set, a topic with write.caching=true may lack records.
 func (s *DiskWorkload) Check(f ClusterView, op int64, powerLost bool) []Violation {
 	var out []Violation
 	candidates := s.allowedStates(op)

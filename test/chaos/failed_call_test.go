@@ -113,8 +113,8 @@ func (s *DiskWorkload) attempt(b *Broker, unknown map[string]bool) {
 	}
 	for _, name := range []string{"durable", "rolled", "both", "plain"} {
 		configs := map[string]string{}
-		if name == "durable" || name == "both" {
-			configs["flush.messages"] = "1"
+		if name == "rolled" || name == "plain" {
+			configs["write.caching"] = "true"
 		}
 		if name == "rolled" || name == "both" {
 			configs["internal.segment.bytes"] = "8000"

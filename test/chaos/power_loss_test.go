@@ -16,7 +16,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 	m := vfs.NewMem()
 	b := MustStartBroker(t, m, nil)
 	c := b.Client(t)
-	Must(t, c.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
+	Must(t, c.CreateTopic("t", 1, nil))
 	for range 10 {
 		builder := record.NewBuilder(record.None, 0)
 		builder.Append(0, nil, []byte("x"))
@@ -98,8 +98,8 @@ func (s *DiskWorkload) inspect(t *testing.T, m *vfs.Mem, op int64) (f ClusterVie
 	return f, at
 }
 
-// TestPowerLoss cuts power between random disk operations under every crash policy. Topics with flush.messages=1
-// must lose nothing acknowledged, other topics at most their unflushed suffix, and metadata nothing.
+// TestPowerLoss cuts power between random disk operations under every crash policy. Topics with the default settings
+// must lose nothing acknowledged, those with write.caching=true at most their unflushed suffix, and metadata nothing.
 func TestPowerLoss(t *testing.T) {
 	tier.Integration(t)
 	states := 250
@@ -141,31 +141,52 @@ func powerLoss(t *testing.T, seed uint64, states int) {
 	}
 }
 
-// TestDurableMode checks that with flush.messages=1 acknowledged records are on disk for both acks=1 and acks=all.
+// TestDurableMode checks which configs put a record on disk before it is acknowledged.
 func TestDurableMode(t *testing.T) {
+	for _, tc := range []struct {
+		name          string
+		broker, topic map[string]string
+		acks          []int16
+		wantLoss      bool
+	}{
+		{name: "default", acks: []int16{-1}},
+		{name: "imported flush interval", topic: map[string]string{"flush.messages": "10000"}, acks: []int16{-1}},
+		{name: "flushed topic", topic: map[string]string{"flush.messages": "1", "write.caching": "true"}, acks: []int16{1, -1}},
+		{name: "cached topic", topic: map[string]string{"write.caching": "true"}, acks: []int16{-1}, wantLoss: true},
+		{name: "cached broker", broker: map[string]string{"log.write.caching": "true"}, acks: []int16{-1}, wantLoss: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if lost := losePowerAfterEachWrite(t, tc.broker, tc.topic, tc.acks); len(lost) > 0 != tc.wantLoss {
+				t.Errorf("got the violations %v, want a loss: %t", lost, tc.wantLoss)
+			}
+		})
+	}
+}
+
+// losePowerAfterEachWrite writes with each of acks in turn, and returns what a power loss after each acknowledgement would violate.
+func losePowerAfterEachWrite(t *testing.T, broker, topic map[string]string, acks []int16) (violations []Violation) {
 	m := vfs.NewMem()
-	b := MustStartBroker(t, m, nil)
+	b := MustStartBroker(t, m, broker)
 	c := b.Client(t)
-	Must(t, c.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
+	Must(t, c.CreateTopic("t", 1, topic))
 	l := NewRecordHistory()
 	s := l.NewStream(tp0, false)
-	for i := range 20 {
+	for i := range 6 {
 		r := l.Send(s, 1, 0)
 		builder := record.NewBuilder(record.None, 0)
 		builder.Append(0, r.Key(), r.Value(100))
-		offset, err := c.Produce(tp0, builder.Build(), []int16{1, -1}[i%2])
+		offset, err := c.Produce(tp0, builder.Build(), acks[i%len(acks)])
 		Must(t, err)
 		l.Acknowledge(tp0, r, 1, offset, 0)
 		crashed := MustStartBroker(t, m.Crash(vfs.Synced, 0), nil)
 		cc := crashed.Client(t)
 		v, err := cc.ReadPartition(tp0)
 		Must(t, err)
-		if p := l.Check(tp0, v, Expectation{At: EndOfTime}); len(p) > 0 {
-			t.Errorf("acks=%d: %v", []int16{1, -1}[i%2], p)
-		}
+		violations = append(violations, l.Check(tp0, v, Expectation{At: EndOfTime})...)
 		cc.Close()
 		Must(t, crashed.Stop())
 	}
 	c.Close()
 	Must(t, b.Stop())
+	return violations
 }

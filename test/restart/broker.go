@@ -2,6 +2,7 @@ package restart
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"testing"
 
@@ -52,14 +53,11 @@ type MemoryBroker struct {
 	b       *chaos.Broker
 }
 
-// NewMemoryBroker starts a MemoryBroker. If durable is set, it syncs records before acknowledging them. It fails like
-// chaos.StartBroker.
-func NewMemoryBroker(durable bool) (*MemoryBroker, error) {
+// NewMemoryBroker starts a MemoryBroker. configs adds to its settings. It fails like chaos.StartBroker.
+func NewMemoryBroker(configs config.Map) (*MemoryBroker, error) {
 	m := &MemoryBroker{configs: brokerConfig(), fs: vfs.NewMem()}
 	m.configs["log.dirs"] = "/data,/more"
-	if durable {
-		m.configs["log.flush.interval.messages"] = "1"
-	}
+	maps.Copy(m.configs, configs)
 	return m, m.boot()
 }
 

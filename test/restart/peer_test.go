@@ -34,7 +34,7 @@ func TestRestartPeer(t *testing.T) {
 		return h.normalized
 	}
 	theirs := runOn(peerBroker{})
-	m, err := NewMemoryBroker(false)
+	m, err := NewMemoryBroker(map[string]string{"log.write.caching": "true"})
 	chaos.Must(t, err)
 	ours := runOn(m)
 	for i := range theirs {

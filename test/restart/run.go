@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
@@ -25,12 +26,15 @@ type Run struct {
 	normalized []map[string]string
 }
 
-// NewRun starts a broker whose kind depends on the seed: every eighth runs in a subprocess.
+// NewRun starts a broker whose kind depends on the seed: every eighth runs in a subprocess. Of the others, two cache their
+// writes, one also flushes those with acks=1, and four have the default settings.
 func NewRun(t *testing.T, seed uint64) *Run {
 	if seed%8 == 0 {
 		return NewRunWithBroker(t, seed, NewProcessBroker(t))
 	}
-	b, err := NewMemoryBroker(seed%2 == 0)
+	b, err := NewMemoryBroker(map[uint64]config.Map{
+		3: {"log.write.caching": "true"}, 6: {"log.flush.interval.messages": "1"}, 7: {"log.write.caching": "true"},
+	}[seed%8])
 	chaos.Must(t, err)
 	return NewRunWithBroker(t, seed, b)
 }
@@ -41,6 +45,7 @@ func NewRunWithBroker(t *testing.T, seed uint64, b restartBroker) *Run {
 	h.w = NewWorkload(seed, func() (net.Conn, error) { return h.b.Dial() })
 	_, h.w.moves = h.b.(*MemoryBroker)
 	h.w.moves = h.w.moves && *chaos.PeerFlag == ""
+	h.w.needsAcksAll = h.defersAcksOne()
 	return h
 }
 
@@ -53,7 +58,13 @@ func (h *Run) Close() {
 // durable reports whether all acknowledged writes survive power loss.
 func (h *Run) durable() bool {
 	m, ok := h.b.(*MemoryBroker)
-	return ok && m.configs["log.flush.interval.messages"] == "1"
+	return ok && m.configs["log.write.caching"] != "true"
+}
+
+// defersAcksOne reports whether the broker acknowledges a write with acks=1 before it is committed, as it does by default.
+func (h *Run) defersAcksOne() bool {
+	m, ok := h.b.(*MemoryBroker)
+	return !ok || h.durable() && m.configs["log.flush.interval.messages"] != "1"
 }
 
 // Execute alternates operations and restarts, and fails the test at the first difference.

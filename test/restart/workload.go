@@ -31,6 +31,8 @@ type Workload struct {
 	touched string
 	moves   bool  // there are two log dirs
 	now     int64 // approximate current time in Unix milliseconds
+	// needsAcksAll is set if a write with acks=1 would not yet be committed when it returns, which the model assumes.
+	needsAcksAll bool
 }
 
 // NewWorkload returns a workload with an empty model.
@@ -288,7 +290,7 @@ func (w *Workload) write(tp chaos.Partition, t *topicModel, l *logModel, es []lo
 	txn string, v1 bool,
 ) error {
 	acks := []int16{1, -1}[w.rnd.IntN(2)]
-	if x != nil {
+	if x != nil || w.needsAcksAll {
 		acks = -1
 	}
 	w.logOp("produce %d records to %v at %d: ts %d to %d, codec %d, producer %d/%d seq %d, txn %q, acks %d", len(es), tp, l.end, es[0].ts, es[len(es)-1].ts,
