@@ -32,7 +32,7 @@ func TestAllBrokersCrash(t *testing.T) {
 }
 
 func crashAll(t *testing.T, back []int, delay time.Duration, silent bool) {
-	d, _ := newPartitionFixture(t, 3, config.Map{"log.flush.interval.messages": "1000000"}, 0)
+	d, _ := newPartitionFixture(t, 3, config.Map{"log.write.caching": "true"}, 0)
 	c := d.c
 	time.Sleep(5 * time.Second)
 	d.produce(0, 20)
@@ -92,7 +92,7 @@ func TestSinglePowerLossLosesNoRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d, leader := newPartitionFixture(t, 5, config.Map{}, 0)
+				d, leader := newPartitionFixture(t, 5, config.Map{"log.write.caching": "true"}, 0)
 				replicas := d.partition().Replicas
 				follower, behind := d.c.Machines[replicas[1]-1], d.c.Machines[replicas[2]-1]
 				for _, m := range []*Machine{leader, follower} { // it still votes
@@ -108,6 +108,31 @@ func TestSinglePowerLossLosesNoRecords(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestOutageKeepsRecordsOfStoppedReplica stops a replica with write.caching=true, which flushes its log, and then cuts the power of the
+// others. Their logs end in an earlier leader epoch afterwards, so only the replica outside the ISR has the acknowledged records.
+func TestOutageKeepsRecordsOfStoppedReplica(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newPartitionFixture(t, 3, config.Map{"log.write.caching": "true"}, 5)
+		for _, m := range d.c.Machines { // Each replica flushes the records of the first epoch.
+			m.Stop()
+			m.Start()
+			d.c.awaitServing(t)
+			d.awaitFullISR()
+		}
+		d.produce(5, 10)
+		d.c.Machines[0].Stop()
+		time.Sleep(time.Second)
+		for _, m := range d.c.Machines {
+			m.LosePower()
+		}
+		d.c.startAll()
+		d.c.awaitServing(t)
+		d.awaitFullISR()
+		d.consume(10)
+	})
 }
 
 // TestStartupSurvivesControllerOutage isolates a broker while it waits to register.

@@ -2,9 +2,11 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -12,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -26,58 +27,121 @@ import (
 )
 
 // TestClusterPowerLossCampaign cuts power to brokers mid-operation while clients write. A disk may lose some or all
-// of its unsynced data.
+// of its unsynced data. Every second time, all brokers lose power at once, inside each of outageActivities in turn.
 //
-// If fewer than min.insync.replicas brokers lose power at once, every acknowledged record must survive. If all do,
-// only records that are on no disk may be lost, and none from a topic that syncs each batch. All replicas must end
+// With the default settings, every acknowledged record must survive. With write.caching=true, that holds only if fewer than
+// min.insync.replicas brokers lose power at once, and otherwise records that are on no disk may be lost. All replicas must end
 // up identical.
 func TestClusterPowerLossCampaign(t *testing.T) {
-	const each = 15
-	for seed, left := *chaos.SeedFlag, max(*chaos.KillsFlag, tier.Size(2, 5)); left > 0 && !t.Failed(); seed, left = seed+1, left-each {
-		synctest.Test(t, func(t *testing.T) { losePower(t, seed, min(left, each)) })
+	each := 2 * len(outageActivities)
+	for seed, left := *chaos.SeedFlag, cmp.Or(*chaos.KillsFlag, tier.Size(2, 3*each)); left > 0; seed, left = seed+1, left-each {
+		runSeed(t, seed, func(t *testing.T, seed uint64, trace io.Writer) { losePower(t, seed, trace, min(left, each)) })
 	}
 }
 
-func losePower(t *testing.T, seed uint64, losses int) {
+var outageActivities = []activity{moving, reusingJournal, truncating, repairing, replaying}
+
+func losePower(t *testing.T, seed uint64, trace io.Writer, losses int) {
 	r := rand.New(rand.NewPCG(seed, 4))
 	n := 3 + 2*r.IntN(2)
-	atOnce := n / 2 // below min.insync.replicas
-	c := New(t, seed, n, config.Map{"min.insync.replicas": fmt.Sprint(atOnce + 1)})
-	defer c.Close()
+	c := New(t, seed, n, config.Map{"min.insync.replicas": fmt.Sprint(n/2 + 1), "log.dirs": "/data,/more"})
+	defer c.traced(trace)()
 	p := c.startAckTracker(t)
 	defer p.end()
-	single, all := 0, 0
-	for range losses {
-		p.awaitFullISR()
-		time.Sleep(time.Duration(r.IntN(500)) * time.Millisecond)
-		machines := slices.Clone(c.Machines)
-		r.Shuffle(n, func(i, j int) { machines[i], machines[j] = machines[j], machines[i] })
-		if r.IntN(7) == 0 {
-			all++
-		} else {
-			machines = machines[:1+r.IntN(atOnce)]
-			single += len(machines)
+	for i := range losses {
+		if i%2 == 0 {
+			p.loseMinority(r)
+			continue
 		}
-		for _, m := range machines {
-			m.killAtDiskOp(int64(1 + r.IntN(100)))
-		}
-		time.Sleep(200 * time.Millisecond)
-		for _, m := range machines {
-			policy := vfs.Policies()[r.IntN(len(vfs.Policies()))]
-			c.Note("machine %d loses its power: %v", m.Number, policy)
-			m.crash(policy, r.Uint64())
-		}
-		time.Sleep(time.Duration(100+r.IntN(2000)) * time.Millisecond)
-		if len(machines) == n {
-			p.forget(machines...)
-		}
-		for _, m := range machines {
-			m.Start()
-			time.Sleep(time.Duration(r.IntN(1000)) * time.Millisecond)
-		}
+		a := outageActivities[(seed+uint64(i/2))%uint64(len(outageActivities))]
+		c.interrupt(r, a, func(change int) bool { return p.loseAll(r, a, change) })
 	}
 	p.check()
-	t.Logf("seed %d: %d brokers, %d single-broker power losses, %d cluster-wide", seed, n, single, all)
+}
+
+// loseMinority cuts the power of fewer machines than min.insync.replicas, and restarts them.
+func (p *ackTracker) loseMinority(r *rand.Rand) {
+	p.awaitFullISR()
+	time.Sleep(upTo(r, 500*time.Millisecond))
+	machines := p.c.shuffled(r)[:1+r.IntN(len(p.c.Machines)/2)]
+	for _, m := range machines {
+		m.killAtDiskOp(int64(1 + r.IntN(100)))
+	}
+	time.Sleep(200 * time.Millisecond)
+	for _, m := range machines {
+		policy := vfs.Policies()[r.IntN(len(vfs.Policies()))]
+		p.c.Note("machine %d loses its power: %v", m.Number, policy)
+		m.crash(policy, r.Uint64())
+	}
+	time.Sleep(100*time.Millisecond + upTo(r, 2*time.Second))
+	startOneByOne(r, machines)
+}
+
+// loseAll cuts the power of all machines at a change of the activity, and restarts them. It reports whether the activity had as many changes.
+func (p *ackTracker) loseAll(r *rand.Rand, a activity, change int) (hasInterrupted bool) {
+	c := p.c
+	p.awaitFullISR()
+	c.awaitServing(p.t)
+	time.Sleep(2*time.Second + upTo(r, 2*time.Second)) // The journal is reused meanwhile.
+	tp := chaos.TP([]string{defaultTopic, rolledTopic}[r.IntN(2)], r.Int32N(trackedPartitions))
+	if a == repairing {
+		m := c.Machines[r.IntN(len(c.Machines))]
+		m.Stop()
+		m.corruptFirstBatch(tp)
+		var reader sync.WaitGroup
+		defer reader.Wait()
+		hasInterrupted = c.cutPower(r, powerCut{during: a, change: change, timeout: 40 * time.Second, trigger: func() {
+			m.Start()
+			reader.Go(func() { m.readUntilRepaired(tp) })
+		}})
+	} else {
+		hasInterrupted = c.provokeAndCutPower(r, a, change, tp)
+	}
+	time.Sleep(100*time.Millisecond + upTo(r, 2*time.Second))
+	p.forgetCached()
+	startOneByOne(r, c.shuffled(r))
+	return hasInterrupted
+}
+
+func (c *Cluster) shuffled(r *rand.Rand) []*Machine {
+	machines := slices.Clone(c.Machines)
+	r.Shuffle(len(machines), func(i, j int) { machines[i], machines[j] = machines[j], machines[i] })
+	return machines
+}
+
+func startOneByOne(r *rand.Rand, machines []*Machine) {
+	for _, m := range machines {
+		m.Start()
+		time.Sleep(upTo(r, time.Second))
+	}
+}
+
+// corruptFirstBatch flips a bit in the first batch of tp on a stopped machine.
+func (m *Machine) corruptFirstBatch(tp chaos.Partition) {
+	name := m.listSegments(tp.Topic, tp.Index)[0]
+	m.c.Note("machine %d has a flipped bit in %s", m.Number, name)
+	b, err := vfs.ReadFile(m.disk, name)
+	chaos.Must(m.c.t, err)
+	first, _, err := record.Next(b)
+	chaos.Must(m.c.t, err)
+	first[len(first)-1] ^= 1
+	chaos.Must(m.c.t, vfs.WriteAtomic(m.disk, name, b))
+}
+
+// readUntilRepaired fetches the first batch of tp from the machine, which makes it notice the corruption, until it serves that batch.
+func (m *Machine) readUntilRepaired(tp chaos.Partition) {
+	for began := time.Now(); time.Since(began) < 3*time.Minute; time.Sleep(500 * time.Millisecond) {
+		conn, err := m.connect()
+		if err != nil {
+			continue
+		}
+		fetched, err := conn.Fetch(tp, 0, 1<<20)
+		conn.Close()
+		if first, _, parseErr := record.Next(fetched.Records); err == nil && parseErr == nil && first.CheckCRC() == nil {
+			return
+		}
+	}
+	m.c.t.Errorf("machine %d has not repaired %v", m.Number, tp)
 }
 
 // killAtDiskOp kills the process during its nth disk operation from now.
@@ -93,7 +157,7 @@ func (m *Machine) killAtDiskOp(n int64) {
 	})
 }
 
-// ackTracker produces to two topics and tracks the acknowledged records.
+// ackTracker produces to trackedTopics and tracks the acknowledged records.
 type ackTracker struct {
 	t      *testing.T
 	c      *Cluster
@@ -103,6 +167,8 @@ type ackTracker struct {
 
 	mu sync.Mutex
 	at map[position]string // the record's value
+	// overwritten holds the lost records whose offsets were acknowledged again for other records.
+	overwritten []string
 }
 
 type position struct {
@@ -111,14 +177,17 @@ type position struct {
 	offset    int64
 }
 
-// The topics of an ackTracker. flushedTopic syncs each batch before acknowledging it.
+// The topics of an ackTracker.
 const (
-	flushedTopic      = "flushed"
-	unflushedTopic    = "unflushed"
+	defaultTopic      = "default"
+	rolledTopic       = "rolled" // Its segments hold only a few batches.
+	cachedTopic       = "cached" // It acknowledges records that are not on disk.
 	trackedPartitions = 3
 )
 
-// startAckTracker starts the cluster and begins producing to both topics.
+var trackedTopics = []string{defaultTopic, rolledTopic, cachedTopic}
+
+// startAckTracker starts the cluster and begins producing to trackedTopics.
 func (c *Cluster) startAckTracker(t *testing.T) *ackTracker {
 	t.Helper()
 	c.startNumbered(t)
@@ -128,9 +197,9 @@ func (c *Cluster) startAckTracker(t *testing.T) *ackTracker {
 		kgo.DisableIdempotentWrite(), kgo.UnknownTopicRetries(-1))}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stop = cancel
-	one := "1"
-	for name, configs := range map[string]map[string]*string{flushedTopic: {"flush.messages": &one}, unflushedTopic: nil} {
-		resp, err := kadm.NewClient(p.client).CreateTopic(ctx, trackedPartitions, int16(len(c.Machines)), configs, name)
+	configs := map[string]map[string]*string{rolledTopic: {"internal.segment.bytes": new("1000")}, cachedTopic: {"write.caching": new("true")}}
+	for _, name := range trackedTopics {
+		resp, err := kadm.NewClient(p.client).CreateTopic(ctx, trackedPartitions, int16(len(c.Machines)), configs[name], name)
 		if err != nil || resp.Err != nil {
 			t.Fatal(err, resp.Err)
 		}
@@ -141,13 +210,17 @@ func (c *Cluster) startAckTracker(t *testing.T) *ackTracker {
 
 func (p *ackTracker) produce(ctx context.Context) {
 	for n := 0; wait(ctx, 40*time.Millisecond); n++ {
-		for _, topic := range []string{flushedTopic, unflushedTopic} {
+		for _, topic := range trackedTopics {
 			r := &kgo.Record{Topic: topic, Partition: int32(n % trackedPartitions), Value: fmt.Appendf(nil, "%d of %s", n, topic)}
 			p.client.Produce(context.Background(), r, func(r *kgo.Record, err error) {
 				if err == nil {
 					p.mu.Lock()
 					defer p.mu.Unlock()
-					p.at[position{r.Topic, r.Partition, r.Offset}] = string(r.Value)
+					at := position{r.Topic, r.Partition, r.Offset}
+					if earlier, isTaken := p.at[at]; isTaken {
+						p.overwritten = append(p.overwritten, earlier)
+					}
+					p.at[at] = string(r.Value)
 				} else if !errors.Is(err, kgo.ErrClientClosed) {
 					p.c.Note("record %s isn't written: %v", r.Value, err)
 				}
@@ -170,7 +243,7 @@ func (p *ackTracker) awaitFullISR() {
 		if time.Now().After(end) {
 			p.t.Fatalf("not all replicas are in sync: %s\n%s", missing, p.c.Log())
 		}
-		topics, err := kadm.NewClient(p.client).ListTopics(context.Background(), flushedTopic, unflushedTopic)
+		topics, err := kadm.NewClient(p.client).ListTopics(context.Background(), trackedTopics...)
 		if err != nil {
 			continue
 		}
@@ -180,32 +253,43 @@ func (p *ackTracker) awaitFullISR() {
 				missing += fmt.Sprintf("%s-%d: %v, led by %d; ", d.Topic, d.Partition, d.ISR, d.Leader)
 			}
 		})
-		if len(topics) < 2 {
+		if len(topics) < len(trackedTopics) {
 			missing = "a topic isn't there"
 		}
 	}
 }
 
-// forget drops the acknowledged records that the remaining disks cannot be expected to hold. All machines must be
-// down.
-func (p *ackTracker) forget(left ...*Machine) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	ends := make(map[position]int64)
-	for partition := range int32(trackedPartitions) {
-		for _, topic := range []string{flushedTopic, unflushedTopic} {
-			end := position{topic: topic, partition: partition}
-			for _, m := range left {
-				ends[end] = max(ends[end], int64(len(m.records(topic, partition))))
-			}
+// forget drops the acknowledged records beyond the end of the logs of the only machine that is left, which must be down.
+func (p *ackTracker) forget(survivor *Machine) {
+	for _, topic := range trackedTopics {
+		for partition := range int32(trackedPartitions) {
+			end := int64(len(survivor.records(topic, partition)))
+			p.forgetIf(topic, partition, func(offset int64, _ string) bool { return offset >= end })
 		}
 	}
+}
+
+// forgetCached drops the acknowledged records of cachedTopic that are on no disk. All machines must be down.
+func (p *ackTracker) forgetCached() {
+	for partition := range int32(trackedPartitions) {
+		var logs [][]string
+		for _, m := range p.c.Machines {
+			logs = append(logs, m.records(cachedTopic, partition))
+		}
+		p.forgetIf(cachedTopic, partition, func(offset int64, value string) bool {
+			return !slices.ContainsFunc(logs, func(log []string) bool { return offset < int64(len(log)) && log[offset] == value })
+		})
+	}
+}
+
+func (p *ackTracker) forgetIf(topic string, partition int32, isGone func(offset int64, value string) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	before := len(p.at)
-	maps.DeleteFunc(p.at, func(at position, _ string) bool {
-		return at.offset >= ends[position{topic: at.topic, partition: at.partition}] &&
-			(at.topic == unflushedTopic || len(left) < len(p.c.Machines))
+	maps.DeleteFunc(p.at, func(at position, value string) bool {
+		return at.topic == topic && at.partition == partition && isGone(at.offset, value)
 	})
-	p.c.Note("%d of %d acknowledged records are on no disk", before-len(p.at), before)
+	p.c.Note("%d acknowledged records of %s-%d are on no disk", before-len(p.at), topic, partition)
 }
 
 // check stops the load and verifies the acknowledged records on all disks.
@@ -224,7 +308,10 @@ func (p *ackTracker) check() {
 	if len(p.at) == 0 {
 		p.t.Error("no records were acknowledged")
 	}
-	for _, topic := range []string{flushedTopic, unflushedTopic} {
+	if len(p.overwritten) > 0 {
+		p.t.Errorf("%d acknowledged records were lost and their offsets reused, the first of which is %q", len(p.overwritten), p.overwritten[0])
+	}
+	for _, topic := range trackedTopics {
 		for partition := range int32(trackedPartitions) {
 			p.compare(topic, partition)
 		}
@@ -252,22 +339,25 @@ func (p *ackTracker) compare(topic string, partition int32) {
 	}
 }
 
-// records returns a partition's record values on a stopped machine, from offset 0 to the first corruption.
-func (m *Machine) records(topic string, partition int32) (values []string) {
-	dir := fmt.Sprintf("/data/%s-%d", topic, partition)
-	entries, err := m.disk.ReadDir(dir)
-	if err != nil {
-		return nil
-	}
-	var names []string
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name, ".log") {
-			names = append(names, e.Name)
+// listSegments returns the paths of a partition's .log files on a stopped machine, in the order of their offsets.
+func (m *Machine) listSegments(topic string, partition int32) (names []string) {
+	for _, logDir := range m.logDirs() {
+		dir := fmt.Sprintf("%s/%s-%d", logDir, topic, partition)
+		entries, _ := m.disk.ReadDir(dir) // Only one log directory has the partition.
+		for _, e := range entries {
+			if strings.HasSuffix(e.Name, ".log") {
+				names = append(names, dir+"/"+e.Name)
+			}
 		}
 	}
 	slices.Sort(names)
-	for _, name := range names {
-		b, err := vfs.ReadFile(m.disk, dir+"/"+name)
+	return names
+}
+
+// records returns a partition's record values on a stopped machine, from offset 0 to the first corruption.
+func (m *Machine) records(topic string, partition int32) (values []string) {
+	for _, name := range m.listSegments(topic, partition) {
+		b, err := vfs.ReadFile(m.disk, name)
 		if err != nil {
 			return values
 		}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -18,17 +17,18 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-// TestTransactionsSurvivePowerLoss fails the power of all brokers at each segment operation of a series of transactions.
+// TestTransactionsSurvivePowerLoss fails the power of all brokers at each operation on a segment or the journal during a
+// series of transactions, with the default settings.
 // Acknowledged commits must survive, records and offsets must agree, and no transaction may hang or be committed by the next.
 func TestTransactionsSurvivePowerLoss(t *testing.T) {
 	for _, tc := range []struct {
 		name             string
 		brokers, version int
-		broker, topic    config.Map
+		topic            config.Map
 	}{
 		{name: "default topic", brokers: 1, version: 2},
-		{name: "flushed topic", brokers: 1, version: 1, topic: config.Map{"flush.messages": "1"}},
-		{name: "flushed cluster", brokers: 3, version: 2, broker: config.Map{"log.flush.interval.messages": "1"}},
+		{name: "imported flush interval", brokers: 1, version: 1, topic: config.Map{"flush.messages": "10000"}},
+		{name: "default cluster", brokers: 3, version: 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			policies := vfs.Policies()
@@ -38,7 +38,6 @@ func TestTransactionsSurvivePowerLoss(t *testing.T) {
 				stride = 6*len(policies) + 1
 			}
 			configs := config.Map{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
-			maps.Copy(configs, tc.broker)
 			if tc.brokers == 1 {
 				configs["cluster.join"] = ""
 			}
@@ -89,7 +88,7 @@ func (h *txnHistory) run() {
 		m.setDiskHook(func(op vfs.Op) error {
 			mu.Lock() // holds up all disks, so that their states are simultaneous
 			defer mu.Unlock()
-			if strings.HasSuffix(op.Path, ".log") {
+			if strings.HasSuffix(op.Path, ".log") || strings.Contains(op.Path, "journal") {
 				point := crashPoint{acknowledged: int(acknowledged.Load()), requested: int(requested.Load())}
 				for _, disk := range h.disks {
 					point.ops = append(point.ops, disk.Ops())

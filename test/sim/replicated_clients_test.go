@@ -151,11 +151,11 @@ func (c *stickyClient) consume(ctx context.Context) {
 	}
 }
 
-// administer reassigns partitions, elects leaders, changes min.insync.replicas and deletes records.
+// administer reassigns and moves partitions, elects leaders, changes min.insync.replicas and deletes records.
 func (c *stickyClient) administer(ctx context.Context) {
 	defer c.close()
 	for wait(ctx, c.upTo(4*time.Second)) {
-		all := []func(*chaos.Client) error{c.reassign, c.reassign, c.elect, c.configure, c.deleteRecords}
+		all := []func(*chaos.Client) error{c.reassign, c.reassign, c.elect, c.configure, c.deleteRecords, c.moveLogDir}
 		_ = c.try(all[c.r.IntN(len(all))]) // the images show the outcome
 	}
 }
@@ -178,6 +178,12 @@ func (c *stickyClient) reassign(conn *chaos.Client) error {
 			Name: tp.Topic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{p},
 		}},
 	}, 1, &protocol.AlterPartitionReassignmentsResponse{})
+}
+
+// moveLogDir moves a partition to one of the log directories of the client's broker, which cancels an earlier move to another one.
+func (c *stickyClient) moveLogDir(conn *chaos.Client) error {
+	dirs := c.at.logDirs()
+	return requestMove(conn, chaos.TP(replicatedTopic, c.r.Int32N(replicatedPartitions)), dirs[c.r.IntN(len(dirs))])
 }
 
 func (c *stickyClient) elect(conn *chaos.Client) error {

@@ -29,9 +29,12 @@ const (
 )
 
 // TestReplicatedCampaign injects faults into clusters of three to five nodes while clients produce, consume and
-// commit offsets, with and without transactions, and an administrator reassigns partitions. The replication
+// commit offsets, with and without transactions, and an administrator moves partitions. The replication
 // invariants must hold after every event. After the faults end, all replicas must rejoin the ISR, all clients must
 // make progress and all transactions must complete. Finally the cluster must make progress under a slowdown.
+//
+// Three seeds of four have the default settings. Their faults include power cuts of all machines, and once the cluster has recovered,
+// one more cut must fall inside one of replicatedActivities. The other seeds have log.write.caching=true.
 func TestReplicatedCampaign(t *testing.T) {
 	tier.Integration(t)
 	for n := range uint64(cmp.Or(*chaos.ClustersFlag, 8)) {
@@ -47,14 +50,14 @@ type replicated struct {
 	outcomes  *outcomes
 	successes map[string]*atomic.Int64 // by client
 
-	durable      bool     // all topics have flush.messages=1, so power loss loses nothing committed
+	durable      bool     // the default, in which power loss loses nothing committed; otherwise log.write.caching is set
 	lossyReplica *Machine // lost records and has not been in sync since, or nil
 	wiped        bool     // a disk was lost; losing another could lose the voter majority
 }
 
 func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	r := rand.New(rand.NewPCG(seed, 11))
-	h := &replicated{r: r, durable: r.IntN(4) == 0, successes: map[string]*atomic.Int64{}}
+	h := &replicated{r: r, durable: seed%4 != 0, successes: map[string]*atomic.Int64{}}
 	h.Cluster = New(t, seed, []int{3, 3, 4, 5}[r.IntN(4)], config.Map{
 		"metadata.log.max.record.bytes.between.snapshots": []string{"1000", fiftyEntries}[r.IntN(2)],
 		"replica.lag.time.max.ms":                         []string{"2000", "30000"}[r.IntN(2)],
@@ -63,8 +66,9 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 		"log.roll.ms": "5000", "log.cleaner.backoff.ms": "2000", "log.cleaner.min.cleanable.ratio": "0.01",
 	})
-	if h.durable {
-		h.configs["log.flush.interval.messages"] = "1"
+	h.configs["log.dirs"] = "/data,/more"
+	if !h.durable {
+		h.configs["log.write.caching"] = "true"
 	}
 	defer h.traced(trace)()
 	h.checker = newLogChecker(h.checkImages())
@@ -97,7 +101,33 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	h.awaitServing(t)
 	h.await("all replicas are in sync", h.fullyReplicated)
 	h.checkClients()
+	if h.durable {
+		h.checkOutage(replicatedActivities[seed%uint64(len(replicatedActivities))])
+	}
 	h.checkProgressWhileSlow(r)
+}
+
+// replicatedActivities lacks repairs, because the checker requires every replica to be readable at all times.
+var replicatedActivities = []activity{truncating, moving, compacting, reusingJournal, replaying}
+
+// checkOutage cuts the power of a healthy cluster inside an activity, and checks that the cluster recovers.
+func (h *replicated) checkOutage(a activity) {
+	h.interrupt(h.r, a, func(change int) bool {
+		hasInterrupted := h.provokeAndCutPower(h.r, a, change, chaos.TP(replicatedTopic, h.r.Int32N(replicatedPartitions)))
+		h.heal()
+		h.awaitServing(h.t)
+		h.await("all replicas are in sync", h.fullyReplicated)
+		return hasInterrupted
+	})
+	h.checkClients()
+}
+
+// injectOutage cuts the power of all machines amid the other faults, inside an activity if that occurs soon, and starts most of them again.
+func (h *replicated) injectOutage() {
+	a := replicatedActivities[h.r.IntN(len(replicatedActivities))]
+	h.cutPower(h.r, powerCut{during: a, change: 1 + h.r.IntN(a.changes), timeout: 3 * time.Second, trigger: h.heal})
+	h.randomizeLatency()
+	startOneByOne(h.r, h.shuffled(h.r)[h.r.IntN(2):])
 }
 
 // checkClients checks that all clients make progress, and that all transactions complete.
@@ -258,6 +288,8 @@ func (h *replicated) injectReplicaFault() {
 		m.Stop()
 	case what == 8:
 		h.bridge(m)
+	case what == 12 && h.durable:
+		h.injectOutage()
 	case what < 12:
 		h.heal()
 		h.randomizeLatency()

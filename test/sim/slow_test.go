@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,32 +19,31 @@ import (
 // slowdown is a fault of all machines that may slow a cluster but must not stop it.
 type slowdown struct {
 	name string
-	disk bool // it slows fsyncs
 	// step runs in a loop for each machine, and must sleep.
 	step func(ctx context.Context, m *Machine, r *rand.Rand)
 }
 
 var slowdowns = []slowdown{
-	{"slow disks", true, func(ctx context.Context, m *Machine, _ *rand.Rand) {
+	{"slow disks", func(ctx context.Context, m *Machine, _ *rand.Rand) {
 		m.SlowDisk(maxSyncLatency)
 		<-ctx.Done()
 		m.SlowDisk(0)
 	}},
-	{"erratic disks", true, func(ctx context.Context, m *Machine, r *rand.Rand) {
+	{"erratic disks", func(ctx context.Context, m *Machine, r *rand.Rand) {
 		m.SlowDisk(upTo(r, maxSyncLatency))
 		wait(ctx, upTo(r, 5*time.Second))
 		m.SlowDisk(0)
 	}},
-	{"slow links", false, func(ctx context.Context, m *Machine, r *rand.Rand) {
+	{"slow links", func(ctx context.Context, m *Machine, r *rand.Rand) {
 		m.c.eachOther(m, func(o *Machine) { m.c.Net.Delay(m.IP, o.IP, 100*time.Millisecond+upTo(r, 100*time.Millisecond)) })
 		<-ctx.Done()
 		m.c.eachOther(m, func(o *Machine) { m.c.Net.Delay(m.IP, o.IP, 0) })
 	}},
-	{"simultaneous stalls", false, func(ctx context.Context, m *Machine, _ *rand.Rand) {
+	{"simultaneous stalls", func(ctx context.Context, m *Machine, _ *rand.Rand) {
 		m.c.stall(time.Second, m)
 		wait(ctx, 500*time.Millisecond)
 	}},
-	{"independent stalls", false, func(ctx context.Context, m *Machine, r *rand.Rand) {
+	{"independent stalls", func(ctx context.Context, m *Machine, r *rand.Rand) {
 		if wait(ctx, time.Second+upTo(r, 2*time.Second)) {
 			m.c.stall(time.Second, m)
 		}
@@ -116,14 +114,11 @@ func (c *Cluster) checkProgress() {
 	}
 }
 
-// checkProgressWhileSlow requires progress from a healthy cluster under a random slowdown. Disks are not slowed
-// if every record needs an fsync: the campaign's load would then exceed what they can write.
+// checkProgressWhileSlow requires progress from a healthy cluster under a random slowdown.
 func (c *Cluster) checkProgressWhileSlow(r *rand.Rand) {
 	c.t.Helper()
 	c.createProgressTopic()
-	durable := c.configs["log.flush.interval.messages"] == "1"
-	choices := slices.DeleteFunc(slices.Clone(slowdowns), func(s slowdown) bool { return s.disk && durable })
-	defer choices[r.IntN(len(choices))].start(c, r)()
+	defer slowdowns[r.IntN(len(slowdowns))].start(c, r)()
 	time.Sleep(5 * time.Second)
 	c.checkProgress()
 }
