@@ -48,7 +48,7 @@ func campaign(t *testing.T, seed uint64, trace io.Writer) {
 	l.Finish()
 	time.Sleep(10 * time.Second) // a partitioned node stays ready, so give it time to catch up
 	l.Check(t)
-	c.checkProgressWhileSlow(r)
+	c.checkProgressWhileSlow(r, false)
 }
 
 // injectFault applies one random fault to a machine, a link or the whole cluster.

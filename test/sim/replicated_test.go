@@ -104,7 +104,7 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	if h.durable {
 		h.checkOutage(replicatedActivities[seed%uint64(len(replicatedActivities))])
 	}
-	h.checkProgressWhileSlow(r)
+	h.checkProgressWhileSlow(r, h.durable)
 }
 
 // replicatedActivities lacks repairs, because the checker requires every replica to be readable at all times.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,31 +20,32 @@ import (
 // slowdown is a fault of all machines that may slow a cluster but must not stop it.
 type slowdown struct {
 	name string
+	disk bool // it slows fsyncs
 	// step runs in a loop for each machine, and must sleep.
 	step func(ctx context.Context, m *Machine, r *rand.Rand)
 }
 
 var slowdowns = []slowdown{
-	{"slow disks", func(ctx context.Context, m *Machine, _ *rand.Rand) {
+	{"slow disks", true, func(ctx context.Context, m *Machine, _ *rand.Rand) {
 		m.SlowDisk(maxSyncLatency)
 		<-ctx.Done()
 		m.SlowDisk(0)
 	}},
-	{"erratic disks", func(ctx context.Context, m *Machine, r *rand.Rand) {
+	{"erratic disks", true, func(ctx context.Context, m *Machine, r *rand.Rand) {
 		m.SlowDisk(upTo(r, maxSyncLatency))
 		wait(ctx, upTo(r, 5*time.Second))
 		m.SlowDisk(0)
 	}},
-	{"slow links", func(ctx context.Context, m *Machine, r *rand.Rand) {
+	{"slow links", false, func(ctx context.Context, m *Machine, r *rand.Rand) {
 		m.c.eachOther(m, func(o *Machine) { m.c.Net.Delay(m.IP, o.IP, 100*time.Millisecond+upTo(r, 100*time.Millisecond)) })
 		<-ctx.Done()
 		m.c.eachOther(m, func(o *Machine) { m.c.Net.Delay(m.IP, o.IP, 0) })
 	}},
-	{"simultaneous stalls", func(ctx context.Context, m *Machine, _ *rand.Rand) {
+	{"simultaneous stalls", false, func(ctx context.Context, m *Machine, _ *rand.Rand) {
 		m.c.stall(time.Second, m)
 		wait(ctx, 500*time.Millisecond)
 	}},
-	{"independent stalls", func(ctx context.Context, m *Machine, r *rand.Rand) {
+	{"independent stalls", false, func(ctx context.Context, m *Machine, r *rand.Rand) {
 		if wait(ctx, time.Second+upTo(r, 2*time.Second)) {
 			m.c.stall(time.Second, m)
 		}
@@ -114,11 +116,13 @@ func (c *Cluster) checkProgress() {
 	}
 }
 
-// checkProgressWhileSlow requires progress from a healthy cluster under a random slowdown.
-func (c *Cluster) checkProgressWhileSlow(r *rand.Rand) {
+// checkProgressWhileSlow requires progress from a healthy cluster under a random slowdown. Disks are not slowed
+// if the campaign's load continues and waits for them: it would then exceed what they can write.
+func (c *Cluster) checkProgressWhileSlow(r *rand.Rand, hasDurableLoad bool) {
 	c.t.Helper()
 	c.createProgressTopic()
-	defer slowdowns[r.IntN(len(slowdowns))].start(c, r)()
+	choices := slices.DeleteFunc(slices.Clone(slowdowns), func(s slowdown) bool { return s.disk && hasDurableLoad })
+	defer choices[r.IntN(len(choices))].start(c, r)()
 	time.Sleep(5 * time.Second)
 	c.checkProgress()
 }
