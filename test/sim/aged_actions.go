@@ -25,7 +25,7 @@ import (
 // chooseActions returns the actions of a history, each as often as its weight. A history leaves out a random half of the
 // themes, so that the remaining actions meet each other more often (swarm testing).
 func (h *aged) chooseActions() []func() {
-	actions := []func(){h.restartNode, h.stopNode, h.reviveMembers, h.reviveMembers, h.addShareGroup, h.auditOperations}
+	actions := []func(){h.restartNode, h.stopNode, h.reviveMembers, h.reviveMembers, h.addShareGroup, h.auditOperations, h.cutAllPower}
 	for _, theme := range [][]func(){
 		{h.disturbNetwork, h.disturbNetwork, h.healNetwork, h.jumpClock},
 		{h.replaceVolumes, h.forgetVolumes, h.snapshotVolumes, h.returnVolumes, h.returnVolumes, h.electUncleanly},
@@ -61,6 +61,18 @@ func (h *aged) restartNode() {
 func (h *aged) stopNode() {
 	if m := h.pickMember(); !hasExited(m) {
 		h.stop(m)
+	}
+}
+
+// cutAllPower cuts the power of all machines, inside an activity if the load or an earlier action causes that soon, and restarts them.
+func (h *aged) cutAllPower() {
+	h.reviveMembers() // A node that has exited must not be mistaken for one that has lost its power.
+	running := h.running()
+	activities := []activity{truncating, repairing, moving, compacting, reusingJournal}
+	a := activities[h.r.IntN(len(activities))]
+	h.cutPower(h.r, powerCut{during: a, change: 1 + h.r.IntN(a.changes), timeout: 5 * time.Second})
+	for _, m := range running {
+		h.start(m)
 	}
 }
 

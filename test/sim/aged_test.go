@@ -12,6 +12,7 @@ import (
 //
 //   - A committed record of which an attached disk holds an intact copy is not destroyed without the operator's consent.
 //     If there has always been such a copy, it is served in the end.
+//   - A power cut of all machines destroys no committed record.
 //   - Every operation finishes, or names a cause that is true.
 //   - A node that serves clients has the cluster's metadata.
 //   - A consumer group resumes at its last commit, and a share group skips no record.

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog/journal"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
@@ -141,6 +142,9 @@ func (l *diskLedger) findCopies(t *testing.T, machines []*Machine) map[*committe
 			walkTree(t, disk, "", func(path string, data []byte) {
 				if strings.Contains(path, "-delete/") || strings.HasSuffix(path, ".deleted") {
 					return // already deleted, although its blocks are freed later
+				}
+				if slices.Contains(journal.FileNames[:], filepath.Base(path)) {
+					return // The journal is soon overwritten, so it must not hide that a batch is in no segment.
 				}
 				l.searchLocked(data, func(b *committedBatch, position int) {
 					copies[b] = append(copies[b], batchCopy{m, disk, path, position})

@@ -256,6 +256,7 @@ func (m *Machine) crash(policy vfs.Policy, seed uint64) {
 	m.diskHook.Store(nil)
 	m.disk = m.disk.Crash(policy, seed)
 	for _, v := range m.Volumes {
+		_ = v.disk.SyncDir("/") // The mount point is in this directory, which no process can reach. The root always exists.
 		v.disk = v.disk.Crash(policy, seed)
 	}
 	m.process.node.Cancel()
