@@ -16,3 +16,6 @@ var (
 		Doc:      "Whether records are acknowledged with acks=all, and served to consumers, before they are on disk, as in Apache Kafka. Writes are then faster on a slow disk, but a power failure of all replicas loses the most recent records, and can leave a transaction incomplete or hanging.",
 	})}
 )
+
+// IsDurable reports whether a topic's records are committed only once they are on disk.
+func IsDurable(topic Lookup) bool { return !WriteCaching.In(topic) || FlushMessages.In(topic) == 1 }

@@ -54,7 +54,7 @@ var (
 	}
 	sharedKeyPrefixes = []string{
 		"admin.", "advertised.listeners", "broker.", "cluster.", "config.providers", "controller.listener.", "controller.quorum.",
-		"default.replication.factor", "delete.topic.enable", "disk.", "listener", "log.dir", "log.scrub.", "logger.", "metadata.",
+		"default.replication.factor", "delete.topic.enable", "disk.", "listener", "log.dir", "log.scrub.", "log.write.caching", "logger.", "metadata.",
 		"min.insync.replicas", "node.id", "num.partitions", "offsets.topic.replication.factor", "process.roles", "reassignment.",
 		"remote.storage.restore.urls", "remote.storage.url",
 		"sasl.bootstrap.", "serf.", "share.coordinator.state.topic.replication.factor", "ssl.", "transaction.state.log.replication.factor",

@@ -33,7 +33,7 @@ func electForOfflinePartitions(img *metadata.Image, broker config.Lookup, logs r
 				due.clean = append(due.clean, r)
 				continue
 			}
-			list := &due.unclean
+			list, isLastISRIntact := &due.unclean, false
 			if !allowsUnclean(img, t, broker) {
 				list = &due.crashed
 				available, all := lastISRStatus(img, t, p, logs)
@@ -41,8 +41,9 @@ func electForOfflinePartitions(img *metadata.Image, broker config.Lookup, logs r
 				if !available || !all && !waitExpired {
 					continue
 				}
+				isLastISRIntact = all && config.IsDurable(effectiveConfigs(img, t, broker))
 			}
-			if r, err := electUnclean(img, t, p, logs); err == nil {
+			if r, err := electUnclean(img, t, p, logs, isLastISRIntact); err == nil {
 				*list = append(*list, r)
 			}
 		}
@@ -88,8 +89,11 @@ func withOnlineDir(img *metadata.Image, p *metadata.Partition, ids []metadata.Br
 }
 
 func allowsUnclean(img *metadata.Image, t *metadata.Topic, broker config.Lookup) bool {
-	own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
-	return config.UncleanLeaderElectionEnable.In(config.Inherited{Overrides: own, Broker: broker})
+	return config.UncleanLeaderElectionEnable.In(effectiveConfigs(img, t, broker))
+}
+
+func effectiveConfigs(img *metadata.Image, t *metadata.Topic, broker config.Lookup) config.Lookup {
+	return config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: broker}
 }
 
 // maxLeaderMoves limits the leadership changes in one batch, because each costs its clients a retry. Batches are

@@ -26,15 +26,17 @@ func TestElectionAfterCrashes(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		members, outsider logEnd
+		caching           string
 		want              int32
 	}{
-		"it has uncommitted records of a later epoch": {logEnd{epoch: 1, end: 5}, logEnd{epoch: 2, end: 9}, 1},
-		"it has the records that they have lost":      {logEnd{epoch: 1, end: 5}, logEnd{epoch: 1, end: 9}, 2},
-		"they have lost all records":                  {logEnd{epoch: -1, end: 0}, logEnd{epoch: 2, end: 9}, 2},
-		"it is behind":                                {logEnd{epoch: 2, end: 5}, logEnd{epoch: 1, end: 9}, 1},
+		"it has uncommitted records of a later epoch": {logEnd{epoch: 1, end: 5}, logEnd{epoch: 2, end: 9}, "false", 1},
+		"they may have lost that later epoch":         {logEnd{epoch: 1, end: 5}, logEnd{epoch: 2, end: 9}, "true", 2},
+		"it has the records that they have lost":      {logEnd{epoch: 1, end: 5}, logEnd{epoch: 1, end: 9}, "false", 2},
+		"they have lost all records":                  {logEnd{epoch: -1, end: 0}, logEnd{epoch: 2, end: 9}, "false", 2},
+		"it is behind":                                {logEnd{epoch: 2, end: 5}, logEnd{epoch: 1, end: 9}, "false", 1},
 	} {
 		logs := replicaLogs{{topic, 0, 1}: c.members, {topic, 0, 2}: c.outsider, {topic, 0, 3}: c.members}
-		due := electForOfflinePartitions(img, config.NewBroker(config.Map{}), logs, false)
+		due := electForOfflinePartitions(img, config.NewBroker(config.Map{"log.write.caching": c.caching}), logs, false)
 		if got := due.crashed[0].(*protocol.PartitionChangeRecord).Leader; got != c.want {
 			t.Errorf("%s: elected broker %d, want %d", name, got, c.want)
 		}

@@ -142,7 +142,7 @@ func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 		return electEmpty(img, t, p, logs)
 	}
 	if kind == uncleanElection {
-		return electUnclean(img, t, p, logs)
+		return electUnclean(img, t, p, logs, false)
 	}
 	preferred := p.Replicas[0]
 	if p.Leader == preferred {
@@ -167,8 +167,9 @@ func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 // electUnclean elects the live replica with the longest log for an offline partition. Records that only other
 // replicas had are lost. Ties and unknown logs are resolved by uncleanOrder. A log outside the replica's
 // assigned directory, as on a volume that returned after it was replaced, is a candidate only if logs has it.
+// isLastISRIntact says that the replicas of the last ISR cannot have lost committed records.
 func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
-	logs replicaLogs,
+	logs replicaLogs, isLastISRIntact bool,
 ) (metadata.Record, error) {
 	if p.Leader != metadata.NoLeader {
 		return nil, protocol.ErrElectionNotNeeded
@@ -180,7 +181,10 @@ func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable
 	}
-	return uncleanLeaderRecord(img, t, p, logs.longest(t.ID, p.ID, withoutDiverged(t, p, logs, candidates))), nil
+	if isLastISRIntact {
+		candidates = withoutDiverged(t, p, logs, candidates)
+	}
+	return uncleanLeaderRecord(img, t, p, logs.longest(t.ID, p.ID, candidates)), nil
 }
 
 // withoutDiverged removes the candidates whose logs may lack committed records that another candidate has. A replica that had left the

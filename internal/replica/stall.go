@@ -26,9 +26,15 @@ func (p *Partition) assignment() *metadata.Partition {
 }
 
 // Suspended reports whether p's log directory is stalled or slow, and p is outside the ISR. Such a follower
-// must not fetch: if its partition is idle, that would readmit it. It does not block.
+// must not fetch: if its partition is idle, that would readmit it. A slow replica is better than none, so it does
+// fetch while the ISR is below min.insync.replicas. Suspended does not block.
 func (p *Partition) Suspended() bool {
-	return p.Health().IsImpaired() && !slices.Contains(p.assignment().ISR, p.replicas.store.Self())
+	if !p.Health().IsImpaired() {
+		return false
+	}
+	mp := p.assignment()
+	isNeeded := p.Health().Stall() == 0 && len(mp.ISR) < p.config.Load().minISR(mp.EstablishedReplicas())
+	return !isNeeded && !slices.Contains(mp.ISR, p.replicas.store.Self())
 }
 
 // checkStall returns an error if p cannot serve a client because its log directory is stalled:

@@ -50,7 +50,7 @@ func (m *model) findLongestLog(s *state) uint8 {
 	byLength := func(a, b uint8) int {
 		return cmp.Or(cmp.Compare(s.lastWrittenEpoch(a), s.lastWrittenEpoch(b)), cmp.Compare(s.nodes[a].end, s.nodes[b].end))
 	}
-	if lastEpoch := s.lastWrittenEpoch(slices.MaxFunc(members, byLength)); lastEpoch > 0 && !m.disabled.lastKnownELR {
+	if lastEpoch := s.lastWrittenEpoch(slices.MaxFunc(members, byLength)); lastEpoch > 0 && m.durable && !m.disabled.lastKnownELR {
 		others = slices.DeleteFunc(others, func(id uint8) bool { return s.lastWrittenEpoch(id) > lastEpoch })
 	}
 	return slices.MaxFunc(slices.Concat(members, others), byLength)
