@@ -5,17 +5,31 @@ import (
 	"time"
 )
 
-// CommitWaits sums up how long appends with acks=all, and those of coordinators, have waited to be committed by their leader.
+// A WaitingRole is the role of a replica whose flushes producers wait for.
+type WaitingRole uint8
+
+// The roles. A follower knows only how long it has flushed, so all of its waits count as flushes.
+const (
+	AsLeader WaitingRole = iota
+	AsFollower
+
+	waitingRoles = iota
+)
+
+// String returns "leader" or "follower".
+func (r WaitingRole) String() string { return [waitingRoles]string{"leader", "follower"}[r] }
+
+// CommitWaits sums up how long writes have waited before they could be committed.
 type CommitWaits struct {
 	Count int64
 	Total time.Duration
-	Flush time.Duration // the part of Total in which the leader's own disk did not have the records yet
+	Flush time.Duration // the part of Total in which this replica's disk did not have the records yet
 }
 
 // recentWaitsPeriod is the length of the periods in which recent waits are summed up.
 const recentWaitsPeriod = 30 * time.Second
 
-// commitWaitHistory holds the waits of one log directory.
+// commitWaitHistory holds the waits of one log directory's replicas in one role.
 type commitWaitHistory struct {
 	mu          sync.Mutex
 	sum         CommitWaits // since startup
@@ -34,10 +48,9 @@ func (w *commitWaitHistory) advanceLocked(now time.Time) {
 	}
 }
 
-// RecordCommit records that an append to one of the directory's logs has just been committed, after it has waited since began. Its
-// flush took the given time.
-func (h *DirHealth) RecordCommit(began time.Time, flush time.Duration) {
-	now, w := time.Now(), &h.commitWaits
+// RecordCommitWait records that a write to one of the directory's logs has waited from began until now. Its flush took the given time.
+func (h *DirHealth) RecordCommitWait(role WaitingRole, began time.Time, flush time.Duration) {
+	now, w := time.Now(), &h.commitWaits[role]
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.advanceLocked(now)
@@ -46,8 +59,8 @@ func (h *DirHealth) RecordCommit(began time.Time, flush time.Duration) {
 }
 
 // CommitWaits returns the waits since startup, and those of the last 30 to 60 seconds. It does not block.
-func (h *DirHealth) CommitWaits() (all, recent CommitWaits) {
-	w := &h.commitWaits
+func (h *DirHealth) CommitWaits(role WaitingRole) (all, recent CommitWaits) {
+	w := &h.commitWaits[role]
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.advanceLocked(time.Now())

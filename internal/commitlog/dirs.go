@@ -52,7 +52,7 @@ type DirsOptions struct {
 	// StallTimeout is log.dir.stall.timeout.ms: how long I/O may make no progress before a directory
 	// counts as stalled. The default is 8 s.
 	StallTimeout time.Duration
-	// Probe enables periodic writes that detect stalled fsyncs, and stalls of idle directories.
+	// Probe enables periodic writes that detect a stall while no client waits for a flush.
 	Probe bool
 
 	// Reserve returns the free space below which leader appends are rejected, given the size of the file system. The
@@ -81,8 +81,11 @@ type DirsOptions struct {
 	OnSpace func(path string)
 	// OnStall is called when another kind of operation has stalled in a directory. It must not block.
 	OnStall func()
-	// OnSlowFlushes is called when DirHealth.HasSlowFlushes becomes true for a directory, which requires Probe. It must not block.
+	// OnSlowFlushes is called when DirHealth.HasSlowFlushes becomes true for a directory. It must not block.
 	OnSlowFlushes func()
+	// HasSlowFollowers reports whether a partition that is led from a directory has an in-sync follower that has been behind for longer
+	// than the given time. It must not block.
+	HasSlowFollowers func(*DirHealth, time.Duration) bool
 }
 
 func (o *DirsOptions) setDefaults() {
@@ -213,6 +216,9 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 		return fmt.Errorf("lock log directory %s: %w", dir.path, err)
 	}
 	if err := d.openMeta(dir); err != nil {
+		return err
+	}
+	if err := dir.discardStaleJournal(); err != nil {
 		return err
 	}
 	if err := dir.consumeCleanShutdown(); err != nil {
@@ -451,10 +457,10 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { every(ctx, prefixCheckInterval, dir.checkPrefixes) })
 		wg.Go(func() { dir.watchSpace(ctx) })
 		wg.Go(func() { dir.watchStalls(ctx) })
+		wg.Go(func() { dir.watchFlushes(ctx) })
 		wg.Go(func() { (&scrubber{dirs: d, dir: dir}).run(ctx) })
 		if d.opt.Probe {
 			wg.Go(func() { dir.runProbe(ctx) })
-			wg.Go(func() { dir.watchFlushes(ctx) })
 		}
 	}
 	wg.Go(func() { d.runMoves(ctx) })

@@ -215,7 +215,7 @@ func (s *flushOp) syncLogFile(seg *segment) error {
 		return err
 	}
 	defer h.Unpin()
-	if err := l.env.datasync(h); err != nil {
+	if err := l.logDir().datasync(h); err != nil {
 		return &syncError{err}
 	}
 	l.mu.Lock()
@@ -225,15 +225,17 @@ func (s *flushOp) syncLogFile(seg *segment) error {
 }
 
 // datasync syncs a .log file and records the latency.
-func (e *env) datasync(h *handle) error {
+func (d *logDir) datasync(h *handle) error {
 	begin := time.Now()
 	err := h.file.Datasync()
-	e.recordFlush(time.Since(begin))
+	d.recordFlush(time.Since(begin))
 	return err
 }
 
 // recordFlush records the duration of a sync of a .log file, or of a write to the journal.
-func (e *env) recordFlush(took time.Duration) {
+func (d *logDir) recordFlush(took time.Duration) {
+	e := d.env
+	d.health.recordSync(took)
 	e.counters.Flushes.Add(1)
 	e.counters.FlushNanos.Add(int64(took))
 	if observe := e.opt.FlushTime; observe != nil {

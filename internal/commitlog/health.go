@@ -45,7 +45,8 @@ type DirHealth struct {
 	awaitedFlushes vfs.InFlight
 	flushBegan     chan struct{} // signals that an awaited flush has begun
 	hasSlowFlushes atomic.Bool
-	commitWaits    commitWaitHistory
+	backlog        atomic.Int64 // bytes written to segments since the last quick sync, which the disk may still be working off
+	commitWaits    [waitingRoles]commitWaitHistory
 }
 
 // LackedDescriptors reports whether an operation has failed for lack of file descriptors within the given time. It does
@@ -175,7 +176,9 @@ func (d *logDir) probe(block []byte) error {
 	}
 	if _, err = f.WriteAt(block, 0); err == nil {
 		d.health.probing.Store(true)
+		began := time.Now()
 		err = f.Datasync()
+		d.health.recordSync(time.Since(began))
 		d.health.probing.Store(false)
 	}
 	return errors.Join(err, f.Close())

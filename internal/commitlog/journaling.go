@@ -168,7 +168,7 @@ func (d *logDir) writeJournalRound(f vfs.File, blocks []byte, position int64) (e
 	began := time.Now()
 	d.health.trackAwaitedFlush(func() { err = vfs.WriteDurably(f, blocks, position) })
 	d.health.activity.Syncs.Add(1)
-	d.env.recordFlush(time.Since(began))
+	d.recordFlush(time.Since(began))
 	return err
 }
 

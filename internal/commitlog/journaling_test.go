@@ -346,6 +346,29 @@ func TestCorruptJournalIsReported(t *testing.T) {
 	})
 }
 
+// A directory is copied while its broker runs, and again, without deleting anything, after the broker has stopped.
+func TestJournalOfEarlierCopyIsDiscarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startJournaling(t, journalOptions(1<<30, "/a"))
+		l := f.create("t")
+		f.write(l, 'a', 3)
+		earlier := f.mem.Crash(vfs.Written, 0)
+		must(t, f.dirs.Delete(l))
+		l = f.create("t")
+		f.write(l, 'b', 3)
+		want := readAll(t, l)
+		f.stop()
+		must(t, f.dirs.Close())
+		for _, name := range journal.FileNames {
+			stale, err := vfs.ReadFile(earlier, "/a/"+name)
+			must(t, errors.Join(err, vfs.WriteAtomic(f.mem, "/a/"+name, stale)))
+		}
+		if got := readAll(t, openDirs(t, f.mem, f.opt).Get(l.tp)); !bytes.Equal(got, want) || f.isInJournal('a') {
+			t.Error("the journal of the earlier copy was replayed or kept")
+		}
+	})
+}
+
 // TestRestartSyncsOnce checks that the cost of a restart after a crash does not grow with the number of partitions.
 func TestRestartSyncsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

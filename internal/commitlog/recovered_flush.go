@@ -3,6 +3,7 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -14,6 +15,30 @@ import (
 
 // syncAllAtStartupFrom is the number of files from which startup syncs the whole file system instead of each file.
 const syncAllAtStartupFrom = 16
+
+// discardStaleJournal removes a journal that lies beside the marker of a clean shutdown. Such a shutdown leaves no journal, so this one is
+// left over from an earlier copy of the directory, and its positions belong to other files.
+func (d *logDir) discardStaleJournal() error {
+	if _, err := d.env.fs.Stat(filepath.Join(d.path, cleanShutdownFile)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, name := range journal.FileNames {
+		err := d.env.fs.Remove(filepath.Join(d.path, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			d.env.opt.Logger.Warn("removed a journal that is older than the last clean shutdown", "dir", d.path, "file", name)
+			err = d.env.fs.SyncDir(d.path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // replayJournal restores the segments from the journal of the previous run, and removes that. It precedes the loading of the logs, so
 // recovery finds them as if only the process had crashed.
@@ -31,8 +56,11 @@ func (d *logDir) replayJournal() error {
 	case err != nil:
 		return fmt.Errorf("restore acknowledged records from the journal: %w", err)
 	case replayed.Files > 0:
-		d.clean, d.sameBoot = false, false // Writes were lost, whatever the other files say.
+		d.sameBoot = false // Writes were lost, so the file system was detached.
 		d.env.opt.Logger.Info("restored records from the journal", "dir", d.path, "partitions", replayed.Files, "bytes", replayed.Bytes)
+	}
+	for _, name := range replayed.Missing {
+		d.env.opt.Logger.Error("segment with records in the journal is missing; a copy of it may lack its last records", "dir", d.path, "file", name)
 	}
 	return nil
 }

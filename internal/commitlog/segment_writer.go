@@ -48,6 +48,7 @@ func (w *segmentWriter) append(buf []byte) error {
 	if _, err := w.file.WriteAt(buf, w.seg.size); err != nil {
 		return err
 	}
+	w.log.Health().backlog.Add(int64(len(buf)))
 	for len(buf) > 0 {
 		b, rest, err := record.Next(buf)
 		if err != nil || !w.seg.accepts(b) {

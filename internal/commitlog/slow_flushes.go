@@ -16,6 +16,11 @@ const (
 	quickProbeChecks = 2
 	// recoveryProbes is the number of consecutive quick probes after which the flushes are no longer slow.
 	recoveryProbes = 8
+	// backlogPerCheck is the number of bytes that even a modest disk writes between two checks. A probe waits behind the broker's own
+	// writes, so it gets one more check for each such amount of them.
+	backlogPerCheck = 4 << 20
+	// quickSync is the duration within which a sync shows that the disk has no backlog.
+	quickSync = 100 * time.Millisecond
 )
 
 // HasSlowFlushes reports whether writes have waited for a disk that takes more than about a second to sync one block. It is false if h
@@ -31,6 +36,13 @@ func (h *DirHealth) trackAwaitedFlush(flush func()) {
 	defer h.awaitedFlushes.Begin().Add(-1)
 	signal(h.flushBegan)
 	flush()
+}
+
+// recordSync records the duration of a sync.
+func (h *DirHealth) recordSync(took time.Duration) {
+	if took < quickSync {
+		h.backlog.Store(0)
+	}
 }
 
 // watchFlushes probes the disk whenever an awaited flush takes longer than a check, until ctx ends.
@@ -52,7 +64,8 @@ func (d *logDir) watchFlushes(ctx context.Context) {
 
 // probeUntilRecovered runs one probe. If that is slow, it reports slow flushes, and continues until the probes are quick again.
 func (d *logDir) probeUntilRecovered(ctx context.Context, interval time.Duration) {
-	if d.timeProbe(interval) < slowProbeChecks {
+	d.timeProbe(interval)
+	if !d.health.HasSlowFlushes() {
 		return
 	}
 	for quick := 0; quick < recoveryProbes; {
@@ -81,7 +94,9 @@ func (d *logDir) timeProbe(interval time.Duration) (checks int) {
 			return checks
 		case <-time.After(interval):
 		}
-		if checks++; checks == slowProbeChecks && !d.health.hasSlowFlushes.Swap(true) {
+		checks++
+		if !d.health.HasSlowFlushes() && d.isTooSlow(checks, interval) {
+			d.health.hasSlowFlushes.Store(true)
 			d.env.opt.Logger.Warn("flushes of log directory are slow; leaving the ISR where enough replicas remain", "dir", d.path,
 				"limit", slowProbeChecks*interval)
 			if d.env.opt.OnSlowFlushes != nil {
@@ -89,4 +104,14 @@ func (d *logDir) timeProbe(interval time.Duration) (checks int) {
 			}
 		}
 	}
+}
+
+// isTooSlow reports whether a probe that has outlasted some checks shows that the disk should give up its replicas' roles. That does not
+// help if the followers are slow too, and would then lose the records that were acknowledged with acks=1 and that they still lack.
+func (d *logDir) isTooSlow(checks int, interval time.Duration) bool {
+	if int64(checks) < slowProbeChecks+d.health.backlog.Load()/backlogPerCheck {
+		return false
+	}
+	hasSlowFollowers := d.env.opt.HasSlowFollowers
+	return hasSlowFollowers == nil || !hasSlowFollowers(d.health, quickProbeChecks*interval)
 }

@@ -212,6 +212,7 @@ func (d *logDir) markNoSpace() {
 // recordAppend accounts for n appended bytes. The caller holds the log's lock.
 func (d *logDir) recordAppend(n int64) {
 	d.space.logBytes.Add(n)
+	d.health.backlog.Add(n)
 	if d.space.unmeasured.Add(n) >= d.space.interval.Load() {
 		d.measureSpace()
 		signal(d.env.spaceChecks)

@@ -19,6 +19,7 @@ const (
 	MetadataStale         Kind = "metadata-stale" // a broker does not apply the metadata log
 	DirOffline            Kind = "log-dir-offline"
 	DirStalled            Kind = "log-dir-stalled"
+	DirSlow               Kind = "log-dir-slow" // its flushes complete, but hold up replication
 	OutOfDescriptors      Kind = "out-of-file-descriptors"
 	TierUploadFailing     Kind = "tier-upload-failing" // so tiered topics fill the disks
 	DiskFull              Kind = "disk-full"
@@ -109,6 +110,7 @@ var kindRules = []kindRule{
 		kind: DirStalled, status: Degraded, asLeader: Unwritable, inISR: UnderReplicated,
 		one: "a disk of %s has stalled", many: "disks of %s have stalled",
 	},
+	{kind: DirSlow, status: Degraded, one: "a disk of %s is very slow", many: "disks of %s are very slow"},
 	{
 		kind: OutOfDescriptors, status: Critical, wholeBroker: true, asLeader: Unwritable, inISR: UnderReplicated,
 		one: "%s cannot open files", many: "%s cannot open files",

@@ -118,8 +118,8 @@ func (in *inspection) inspectDir(d *commitlog.DirStatus) {
 		f.Kind = health.DirStalled
 		f.Detail = "these operations do not return: " + d.Health.Stall().String()
 	case d.Health.HasSlowFlushes():
-		f.Kind = health.DirStalled
-		f.Detail = "its flushes are too slow for replication"
+		f.Kind = health.DirSlow
+		f.Detail = "it takes over a second to sync one block, so its replicas leave the ISR where enough others remain"
 	case d.Full || disk.RejectingExempt:
 		f.Kind = health.DiskFull
 		f.Detail = disk.DescribeCause()
@@ -140,18 +140,19 @@ const (
 	minDominantFlushTotal = time.Second
 )
 
-// inspectCommitWaits adds a notice if the producers of a log directory mostly wait for its flushes.
+// inspectCommitWaits adds a notice if producers mostly wait for the flushes of a log directory.
 func (in *inspection) inspectCommitWaits(d *commitlog.DirStatus) {
-	_, waits := d.Health.CommitWaits()
-	if waits.Count < minDominantFlushCount || waits.Flush < minDominantFlushTotal {
-		return
-	}
-	flush, total := waits.Flush/time.Duration(waits.Count), waits.Total/time.Duration(waits.Count)
-	if flush >= minDominantFlush && flush >= total/2 {
-		detail := fmt.Sprintf("in the last minute, a write waited %v on average, and %v of that for this disk",
-			total.Round(100*time.Microsecond), flush.Round(100*time.Microsecond))
-		subject := health.Subject{Broker: in.self, Dir: d.Path, Detail: detail}
-		in.faults = append(in.faults, health.Fault{Kind: health.FlushesDominate, Subject: subject})
+	for _, role := range []commitlog.WaitingRole{commitlog.AsLeader, commitlog.AsFollower} {
+		_, waits := d.Health.CommitWaits(role)
+		if waits.Count < minDominantFlushCount || waits.Flush < minDominantFlushTotal {
+			continue
+		}
+		if flush := waits.Flush / time.Duration(waits.Count); flush >= minDominantFlush && waits.Flush >= waits.Total/2 {
+			detail := fmt.Sprintf("in the last minute, this disk took %v on average to flush a write of a %v", flush.Round(100*time.Microsecond), role)
+			subject := health.Subject{Broker: in.self, Dir: d.Path, Detail: detail}
+			in.faults = append(in.faults, health.Fault{Kind: health.FlushesDominate, Subject: subject})
+			return
+		}
 	}
 }
 
@@ -170,7 +171,7 @@ func (in *inspection) inspectReplica(p *replica.Partition) {
 	id := health.PartitionID{Topic: p.Topic, Partition: p.Index}
 	log := p.Log()
 	dirFault := in.dirFaults[log.Health()]
-	if dirFault != nil && (dirFault.Kind == health.DirOffline || dirFault.Kind == health.DirStalled) {
+	if dirFault != nil && (dirFault.Kind == health.DirOffline || dirFault.Kind == health.DirStalled || dirFault.Kind == health.DirSlow) {
 		dirFault.Replicas = append(dirFault.Replicas, id)
 		return
 	}

@@ -44,11 +44,11 @@ var (
 		"kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs",
 		"Duration of segment fsyncs and of writes to the journal.")
 	LogCommitWaits = storage.counter("jocko_log_commit_waits_total", "",
-		"Writes that have waited for the disk before their acknowledgement, on the partitions that this broker leads.", "dir")
+		"Writes that have waited for the disk before their acknowledgement, by this broker's role: leader or follower.", "dir", "role")
 	LogCommitWaitSeconds = storage.counter("jocko_log_commit_wait_seconds_total", "",
-		"Time for which those writes have waited for this broker's disk and for the followers.", "dir")
+		"Time for which writes to the partitions that this broker leads have waited for its disk and for the followers.", "dir")
 	LogCommitFlushWaitSeconds = storage.counter("jocko_log_commit_flush_wait_seconds_total", "",
-		"The part of jocko_log_commit_wait_seconds_total in which this broker's disk did not have the writes yet. Flushes dominate the producers' latency if it is most of that time.", "dir")
+		"Time for which writes have waited for this broker's disk. Flushes dominate the producers' latency if the leader's time is most of jocko_log_commit_wait_seconds_total, or if a follower's average is close to that of its leaders' waits.", "dir", "role")
 	LogAppendFailures = storage.counter("jocko_log_append_failures_total", "",
 		"Appends that failed with a file system error.")
 	LogCorruptReads = storage.counter("jocko_log_corrupt_reads_total", "",

@@ -234,7 +234,7 @@ func (n *Node) openLogs(comps *components) error {
 			default:
 			}
 		},
-		OnSlowFlushes: n.reportSlowFlushes,
+		OnSlowFlushes: n.reportSlowFlushes, HasSlowFollowers: n.hasSlowFollowers,
 		OnSpace: func(path string) {
 			if r := n.activeReplicas.Load(); r != nil {
 				r.DirHasSpace(path)

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/retention"
@@ -21,10 +22,14 @@ func (n *Node) registerLogMetrics(recovery time.Duration) {
 		emit(metrics.LogOpenFiles, float64(n.dirs.OpenFiles()))
 		for _, d := range n.dirs.Statuses() { // not in scrapeDirs, which blocks on a stalled disk
 			emit(metrics.LogDirStalled, metrics.Bool(d.Health.IsImpaired()), d.Path)
-			waits, _ := d.Health.CommitWaits()
-			emit(metrics.LogCommitWaits, float64(waits.Count), d.Path)
-			emit(metrics.LogCommitWaitSeconds, waits.Total.Seconds(), d.Path)
-			emit(metrics.LogCommitFlushWaitSeconds, waits.Flush.Seconds(), d.Path)
+			for _, role := range []commitlog.WaitingRole{commitlog.AsLeader, commitlog.AsFollower} {
+				waits, _ := d.Health.CommitWaits(role)
+				emit(metrics.LogCommitWaits, float64(waits.Count), d.Path, role.String())
+				emit(metrics.LogCommitFlushWaitSeconds, waits.Flush.Seconds(), d.Path, role.String())
+				if role == commitlog.AsLeader {
+					emit(metrics.LogCommitWaitSeconds, waits.Total.Seconds(), d.Path)
+				}
+			}
 		}
 	})
 	n.registerCounter(metrics.LogDirStalls, &c.Stalls)

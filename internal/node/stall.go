@@ -47,9 +47,18 @@ func (n *Node) closeOvertakenConnections() { n.closeBlockedConnections(overtaken
 
 // reportSlowFlushes tells the controller at once, because producers wait until it has acted.
 func (n *Node) reportSlowFlushes() {
+	if n.peers == nil {
+		return
+	}
 	if s := n.peers.session.Load(); s != nil {
 		s.SendHeartbeatNow()
 	}
+}
+
+// hasSlowFollowers implements commitlog.DirsOptions.HasSlowFollowers.
+func (n *Node) hasSlowFollowers(dir *commitlog.DirHealth, patience time.Duration) bool {
+	replicas := n.activeReplicas.Load()
+	return replicas != nil && replicas.HasSlowFollowers(dir, patience)
 }
 
 // hasSlowFlushes reports whether any log directory has slow flushes.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
@@ -101,7 +102,7 @@ func (p *Partition) AwaitCommitted(ctx context.Context, a Appended, deadline tim
 	}
 	err := p.await(ctx, a.wait, deadline)
 	if health := p.Health(); err == nil && health != nil && !a.wait.began.IsZero() {
-		health.RecordCommit(a.wait.began, a.wait.flushTime)
+		health.RecordCommitWait(commitlog.AsLeader, a.wait.began, a.wait.flushTime)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -22,6 +23,8 @@ type follower struct {
 	truncating chan struct{}
 	// leaderHighWatermark is the high watermark in the leader's last response.
 	leaderHighWatermark record.Offset
+	// flushingSince is when this replica appended uncommitted records in durable mode that it has not flushed yet, or zero.
+	flushingSince time.Time
 	// keptBelow is the leader's log start offset if this log keeps lower offsets because tiered storage lacks them, and otherwise 0.
 	keptBelow record.Offset
 	// stale is the reason why the log must be rebuilt, or nil.
@@ -125,6 +128,9 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 		if _, err := p.log.AppendFollower(data.Records); err != nil {
 			p.checkLogFailureLocked()
 			return err
+		}
+		if p.log.End() > data.HighWatermark && p.config.Load().log.Durable() {
+			f.flushingSince = time.Now()
 		}
 	}
 	moved := isr.UpdateFollowerHighWatermark(p.log, data.HighWatermark)

@@ -3,6 +3,7 @@ package replica
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -221,6 +222,10 @@ func (p *Partition) onFlush(flushed record.Offset) {
 		r.recordFlush(flushed)
 		p.advanceHighWatermarkLocked(r)
 	case *follower:
+		if !r.flushingSince.IsZero() && flushed >= p.log.End() {
+			p.Health().RecordCommitWait(commitlog.AsFollower, r.flushingSince, stillFlushing)
+			r.flushingSince = time.Time{}
+		}
 		p.markWatchesLocked()
 	}
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -76,6 +77,22 @@ func (p *Partition) lockForRead() error {
 		return errStalled
 	}
 	return nil
+}
+
+// HasSlowFollowers reports whether a partition that is led from a log directory has a follower that has held up its commits for longer
+// than patience. It does not block, and so skips the partitions whose write is in progress.
+func (r *Replicas) HasSlowFollowers(dir *commitlog.DirHealth, patience time.Duration) (found bool) {
+	r.All(func(p *Partition) bool {
+		if p.Health() != dir || !p.mu.TryLock() {
+			return true
+		}
+		defer p.mu.Unlock()
+		if l, ok := p.role.(*leader); ok {
+			found = len(l.ListSlowFollowers(&p.state, p.log.End(), p.minISRLocked(), time.Now(), patience)) > 0
+		}
+		return !found
+	})
+	return found
 }
 
 // WakeStalled makes fetch sessions read the partitions in stalled log directories again, so that

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -75,6 +78,70 @@ func TestOneBadDiskDelaysProducersBriefly(t *testing.T) {
 			})
 		}
 	}
+}
+
+// All disks pause at once, so the followers fall behind a producer with acks=1. A change of leader would lose its records.
+func TestPauseOfAllDisksLosesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, topics := newSharedDiskTest(t)
+		s.client = s.newClient(kgo.ProducerLinger(0), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+		s.produceFor(time.Second, topics)
+		resumeAt := time.Now().Add(5 * time.Second)
+		for i, m := range s.c.Machines {
+			time.Sleep(time.Duration(i) * 30 * time.Millisecond)
+			m.setDiskHook(func(op vfs.Op) error {
+				if isDataSync(op) {
+					time.Sleep(time.Until(resumeAt))
+				}
+				return nil
+			})
+			s.produceFor(time.Millisecond, topics)
+		}
+		if longest := s.produceFor(10*time.Second, topics); longest > 100*time.Millisecond {
+			t.Errorf("a write with acks=1 took %v", longest)
+		}
+		for _, topic := range topics {
+			if epoch := s.describe(topic).LeaderEpoch; epoch != 0 {
+				t.Errorf("%s has reached leader epoch %d\n%s", topic, epoch, s.c.Log())
+			}
+		}
+		s.checkRecovered(topics)
+	})
+}
+
+// The broker with the slow disk leads nothing, so only its time as a follower can name it.
+func TestHealthNamesDiskThatProducersWaitFor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, topics := newSharedDiskTest(t)
+		listNotices := func() (brokers []int32) {
+			s.produceFor(10*time.Second, topics[:1])
+			report, err := client.CheckHealth(t.Context(), client.Wrap(s.client))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, cause := range report.Causes {
+				for _, subject := range cause.Subjects {
+					if cause.Kind == health.FlushesDominate {
+						brokers = append(brokers, subject.Broker)
+					}
+				}
+			}
+			return brokers
+		}
+		if got := listNotices(); len(got) > 0 {
+			t.Errorf("with quick disks, the report names the brokers %v", got)
+		}
+		s.c.Machines[2].syncLatency.Store(int64(50 * time.Millisecond))
+		if got := listNotices(); !slices.Equal(got, []int32{3}) {
+			t.Errorf("the report names the brokers %v, want broker 3", got)
+		}
+		s.c.Machines[0].syncLatency.Store(int64(80 * time.Millisecond))
+		if got := listNotices(); !slices.Equal(got, []int32{1, 3}) {
+			t.Errorf("the report names the brokers %v, want brokers 1 and 3", got)
+		}
+	})
 }
 
 // If all disks are slow, no replica is better than another, and the producers must still make progress.

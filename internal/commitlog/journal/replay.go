@@ -32,6 +32,8 @@ type ReplayOptions struct {
 type Replayed struct {
 	Files int   // that had lost writes
 	Bytes int64 // that were written to them
+	// Missing names the files that had live entries, but no longer exist. Only an operator can have removed them.
+	Missing []string
 }
 
 // Replay repeats the writes that the files of a directory have lost, syncs all files with live entries, and removes the journal. It does
@@ -181,6 +183,7 @@ func (r *replay) restoreFiles() error {
 		path := filepath.Join(r.Dir, name)
 		lost, err := r.findLost(path, r.extents[name], buf)
 		if errors.Is(err, fs.ErrNotExist) {
+			r.result.Missing = append(r.result.Missing, name)
 			continue
 		}
 		if err == nil && len(lost) > 0 {

@@ -92,6 +92,7 @@ var adviceByKind = map[health.Kind]advice{
 		fix: "Raise the broker's limit on open files (LimitNOFILE, or ulimit -n), or lower max.connections, and restart it.",
 	},
 	health.DirStalled: {check: "disks", isOutage: true, fix: "Check the disk. The broker resumes when its I/O completes."},
+	health.DirSlow:    {check: "disks", fix: "Check the disk. Its replicas rejoin the ISR when its flushes are quick again."},
 	health.FlushesDominate: {
 		check: "disks",
 		fix: "A write is acknowledged only once it is on disk. If that is too slow, use a faster disk, or set write.caching=true " +
