@@ -16,6 +16,8 @@ type half struct {
 	path string
 	file vfs.File // for direct writes
 	size int64    // all of it has been written, so overwriting it allocates nothing
+	// pause is called after each step of zeroing. It is nil while the half is being created.
+	pause func()
 	header
 
 	next  roundNumber
@@ -98,6 +100,9 @@ func (h *half) zero(from, to int64) error {
 	for ; from < to; from += zeroingStep {
 		if _, err := h.file.WriteAt(zeros[:min(to-from, zeroingStep)], from); err != nil {
 			return err
+		}
+		if h.pause != nil {
+			h.pause()
 		}
 	}
 	return h.file.Datasync()

@@ -155,3 +155,25 @@ func TestJournalGrowsWithLoad(t *testing.T) {
 		})
 	}
 }
+
+// TestJournalGrowsWithLoad shows that the pauses end when the space is needed.
+func TestZeroingLeavesTheDiskToRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewVolatile()
+		must(t, mem.Mkdir("/d"))
+		j, f := runJournal(t, mem, 64<<20), &File{Name: "a", Owner: ignoringOwner{}}
+		data := bytes.Repeat([]byte{'a'}, 60_000)
+		for i := range int64(InitialHalfSize/len(data) + 2) {
+			j.Append(f, i*int64(len(data)), data, 0)
+			time.Sleep(time.Millisecond)
+		}
+		soon, err := mem.Stat("/d/" + FileNames[0])
+		must(t, err)
+		time.Sleep(time.Second)
+		later, err := mem.Stat("/d/" + FileNames[0])
+		must(t, err)
+		if soon.Size != InitialHalfSize+zeroingStep || later.Size != InitialHalfSize*growthFactor {
+			t.Errorf("the full half has %d bytes after a moment and %d after a second, want one more step and then all", soon.Size, later.Size)
+		}
+	})
+}

@@ -18,6 +18,8 @@ const (
 	InitialHalfSize = 1 << 20
 	// growthFactor is by how much the halves grow when one has filled up within half of its lifetime.
 	growthFactor = 4
+	// zeroingPause separates the steps of zeroing, which then take at most about half of a modest disk's bandwidth.
+	zeroingPause = 4 * time.Millisecond
 )
 
 // Run creates the journal when it is first wanted, retires its halves, and removes it when ctx ends. If the disk has no space for
@@ -29,7 +31,7 @@ func (j *Journal) Run(ctx context.Context) {
 			return
 		case <-j.wake:
 		}
-		err := j.create()
+		err := j.create(ctx)
 		if errors.Is(err, errors.ErrUnsupported) {
 			j.opt.Logger.Info("file system has no direct writes; flushing each partition separately", "dir", j.opt.Dir)
 			return
@@ -56,7 +58,7 @@ func (j *Journal) Run(ctx context.Context) {
 var errNoRoom = errors.New("the disk is too small or too full for a journal")
 
 // create creates both halves, and opens the journal.
-func (j *Journal) create() (err error) {
+func (j *Journal) create(ctx context.Context) (err error) {
 	size := j.limitHalfSize(InitialHalfSize)
 	if size < 2*blockSize {
 		return errNoRoom
@@ -74,8 +76,21 @@ func (j *Journal) create() (err error) {
 	if err != nil {
 		return fmt.Errorf("create journal: %w", err)
 	}
+	for _, h := range halves {
+		h.pause = func() { j.pauseZeroing(ctx) }
+	}
 	j.state, j.rounds.hasHole = open, false
 	return nil
+}
+
+// pauseZeroing leaves the disk to the rounds for a moment, unless the half that is being zeroed will soon be needed.
+func (j *Journal) pauseZeroing(ctx context.Context) {
+	j.mu.Lock()
+	hasTime := j.state == open && j.active.end < j.active.size/4*3
+	j.mu.Unlock()
+	if hasTime && ctx.Err() == nil {
+		time.Sleep(zeroingPause)
+	}
 }
 
 func (j *Journal) limitHalfSize(size int64) int64 {
