@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"strconv"
@@ -24,29 +25,44 @@ type costs struct {
 	rpcs     float64 // requests to other nodes
 }
 
+// limitsByMode holds the limits for jockoCaching, and for jocko, which also writes to the journal.
+type limitsByMode map[string]costs
+
+// forEachMode runs test with write caching and with the default.
+func forEachMode(t *testing.T, test func(t *testing.T, mode string, opt brokers.Options)) {
+	for _, mode := range []string{jockoCaching, jocko} {
+		t.Run(mode, func(t *testing.T) {
+			config := map[string]string{"group.initial.rebalance.delay.ms": "0"}
+			maps.Copy(config, brokerVariants[mode].config)
+			test(t, mode, brokers.Options{Dir: t.TempDir(), Admin: true, Config: config})
+		})
+	}
+}
+
 // gates lists the requests whose cost is bounded. Timings on a shared machine cannot detect a small regression, but
 // these counts can.
 var gates = []struct {
-	name  string
-	open  func(t *testing.T, addr string) (request func() error)
-	limit costs
+	name   string
+	open   func(t *testing.T, addr string) (request func() error)
+	limits limitsByMode
 }{
 	// The frame counts as heap bytes until the tail ring is full and starts recycling frames.
-	{"produce", gateProduce, costs{5, 6, 4096, 0}},
+	{"produce", gateProduce, limitsByMode{jockoCaching: {5, 6, 4096, 0}, jocko: {5, 6, 4096, 0}}},
 	// Measured: 2.9 to 3.2 calls (read, append, write), 26.3 objects, 1.3 KB. A third of the objects are for the
-	// round trip to the coordinator's goroutine. The rest are the request's strings and the response.
-	{"OffsetCommit", gateOffsetCommit, costs{4, 28, 1600, 0}},
+	// round trip to the coordinator's goroutine. The rest are the request's strings and the response. The journal adds one
+	// call, 5 objects and 0.3 KB.
+	{"OffsetCommit", gateOffsetCommit, limitsByMode{jockoCaching: {4, 28, 1600, 0}, jocko: {5, 33, 2000, 0}}},
 	// Measured: 1.9 to 2.1 calls (read, write), 13.3 objects, 0.55 KB. Resetting the member's session timer accounts
 	// for four objects.
-	{"Heartbeat", gateHeartbeat, costs{3, 15, 700, 0}},
+	{"Heartbeat", gateHeartbeat, limitsByMode{jockoCaching: {3, 15, 700, 0}, jocko: {3, 15, 700, 0}}},
 }
 
 // TestCostPerRequest counts system calls and allocations over requests, one at a time, on one
 // connection.
-func TestCostPerRequest(t *testing.T) {
-	b, err := brokers.Start(t.Context(), brokers.Jocko, brokers.Options{
-		Dir: t.TempDir(), Admin: true, Config: map[string]string{"group.initial.rebalance.delay.ms": "0"},
-	})
+func TestCostPerRequest(t *testing.T) { forEachMode(t, testCostPerRequest) }
+
+func testCostPerRequest(t *testing.T, mode string, opt brokers.Options) {
+	b, err := brokers.Start(t.Context(), brokers.Jocko, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,14 +71,16 @@ func TestCostPerRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, g := range gates {
-		t.Run(g.name, func(t *testing.T) { checkCosts(t, g.open(t, b.Addr), 20_000, g.limit, b) })
+		t.Run(g.name, func(t *testing.T) { checkCosts(t, g.open(t, b.Addr), 20_000, g.limits[mode], b) })
 	}
 }
 
 // TestCostPerReplicatedProduce counts the work of three brokers for records that are produced one at a time with
 // acks=all. Each needs one Fetch per follower; the high watermark is sent with the next record.
-func TestCostPerReplicatedProduce(t *testing.T) {
-	all, err := brokers.StartCluster(t.Context(), brokers.Jocko, 3, brokers.Options{Dir: t.TempDir(), Admin: true})
+func TestCostPerReplicatedProduce(t *testing.T) { forEachMode(t, testCostPerReplicatedProduce) }
+
+func testCostPerReplicatedProduce(t *testing.T, mode string, opt brokers.Options) {
+	all, err := brokers.StartCluster(t.Context(), brokers.Jocko, 3, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,8 +94,10 @@ func TestCostPerReplicatedProduce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Measured: 17 calls, 66 objects, 7.3 KB.
-	checkCosts(t, produceOne(t, leaders[0], -1), 10_000, costs{21, 75, 9000, 2.2}, all...)
+	// Measured: 17 calls, 66 objects, 7.3 KB. With the journal, a quick disk has 21 calls, 84 objects and 7.6 KB. On a slower one, each
+	// follower reports its flush in a second request, which makes 34 calls, 142 objects and 11.5 KB.
+	limits := limitsByMode{jockoCaching: {21, 75, 9000, 2.2}, jocko: {41, 160, 14_000, 4.4}}
+	checkCosts(t, produceOne(t, leaders[0], -1), 10_000, limits[mode], all...)
 }
 
 // checkCosts calls request n times and fails if the brokers' mean cost per call exceeds limit.
