@@ -69,8 +69,8 @@ var accepted = []acceptedDifference{
 		reason: "the broker's log.retention.bytes must not delete share group state",
 	},
 	{
-		api: "CreateTopics", path: `.*\.Configs\.(backup|retention\.(min|percent|resize|topic))`, theirs: `absent`,
-		reason: "topics have retention and backup configs that Kafka lacks",
+		api: "CreateTopics", path: `.*\.Configs\.(backup|retention\.(min|percent|resize|topic)|write\.caching)`, theirs: `absent`,
+		reason: "topics have retention, backup and durability configs that Kafka lacks",
 	},
 	{
 		api: "ApiVersions", path: `\.(Finalized|Supported)Features\.jocko.*`, theirs: `absent`,
