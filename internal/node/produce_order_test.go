@@ -27,7 +27,8 @@ func TestRejectedFirstBatchIsNotOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var diskFull atomic.Bool
 		disk := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
-			if diskFull.Load() && strings.HasSuffix(op.Path, ".log") && strings.Contains(op.Path, "/t-0/") {
+			// A full disk rejects writes. A failed sync, such as the journal's periodic one, would take the directory offline.
+			if diskFull.Load() && op.Kind != vfs.OpDatasync && strings.HasSuffix(op.Path, ".log") && strings.Contains(op.Path, "/t-0/") {
 				return syscall.ENOSPC
 			}
 			return nil
