@@ -19,6 +19,9 @@ import (
 const (
 	scaleTopicSize = 100 // partitions per topic
 	scaleRecords   = 3   // records per partition in each round of writes
+	crashRounds    = 10  // rounds of writes before a crash
+	// The values of a Produce request's acks.
+	acksOfLeader, acksOfAll = 1, -1
 	// scaleSettleTime is how long an idle Jocko broker may take to return unused memory to the operating system.
 	scaleSettleTime = 13 * time.Second
 )
@@ -56,7 +59,7 @@ func restartPartitionsRow(n int, goals ...goal) *workload {
 			if s.topics, err = createTopics(ctx, b.Addr, e.scaled(n), scaleTopicSize); err != nil {
 				return nil, err
 			}
-			if err := s.writeAll(ctx); err != nil {
+			if err := s.writeAll(ctx, acksOfLeader); err != nil {
 				return nil, err
 			}
 			began := time.Now()
@@ -75,7 +78,38 @@ func restartPartitionsRow(n int, goals ...goal) *workload {
 	}
 }
 
-// partitionScale is one run of scalePartitionsRow or restartPartitionsRow.
+// crashPartitionsRow returns a workload that measures the restart after kill -9 of n partitions, all of which have had small writes.
+func crashPartitionsRow(n int) *workload {
+	return &workload{
+		name: "restart-unclean-" + itoa(n), title: "restart of one node after kill -9, with small writes to " + itoa(n) + " partitions",
+		placement: free, ownBrokers: true, goals: []goal{lower("restart s", 0.5, 0.15)},
+		run: func(ctx context.Context, e *env) (values, error) {
+			b, err := startDedicated(ctx, e)
+			if err != nil {
+				return nil, err
+			}
+			defer b.Kill()
+			s := &partitionScale{broker: b, values: values{}}
+			if s.topics, err = createTopics(ctx, b.Addr, e.scaled(n), scaleTopicSize); err != nil {
+				return nil, err
+			}
+			for range crashRounds {
+				if err := s.writeAll(ctx, acksOfAll); err != nil {
+					return nil, err
+				}
+			}
+			b.Kill()
+			if err := s.measureStart(ctx, "restart s"); err != nil {
+				return nil, err
+			}
+			err = s.writeAll(ctx, acksOfAll)
+			s.values["all written s"] = time.Since(b.Started).Seconds()
+			return s.values, err
+		},
+	}
+}
+
+// partitionScale is one run of a workload with many partitions on one node.
 type partitionScale struct {
 	broker *brokers.Broker
 	topics []string
@@ -92,13 +126,13 @@ func (s *partitionScale) run(ctx context.Context, n int) (err error) {
 	if err := s.measureCleanRestart(ctx, ""); err != nil {
 		return err
 	}
-	if err := s.writeAll(ctx); err != nil {
+	if err := s.writeAll(ctx, acksOfLeader); err != nil {
 		return err
 	}
 	if err := s.measureCleanRestart(ctx, "data "); err != nil {
 		return err
 	}
-	if err := s.writeAll(ctx); err != nil { // so that every log needs recovery
+	if err := s.writeAll(ctx, acksOfLeader); err != nil { // so that every log needs recovery
 		return err
 	}
 	usage, err := s.broker.Usage()
@@ -181,7 +215,7 @@ func (s *partitionScale) checkEnds(c *wire.Conn, req *kmsg.ListOffsetsRequest) (
 }
 
 // writeAll appends one batch of 100-byte records to every partition.
-func (s *partitionScale) writeAll(ctx context.Context) error {
+func (s *partitionScale) writeAll(ctx context.Context, acks int16) error {
 	c, err := wire.Dial(s.broker.Addr)
 	if err != nil {
 		return err
@@ -189,7 +223,7 @@ func (s *partitionScale) writeAll(ctx context.Context) error {
 	defer c.Close()
 	records := slices.Repeat([][]byte{randomBody(100, 5)}, scaleRecords)
 	batch := wire.Values(0, time.Now().UnixMilli(), records...).Encode()
-	req := wire.ProduceRequest(9, 1, "", 0, batch)
+	req := wire.ProduceRequest(9, acks, "", 0, batch)
 	for p := int32(1); p < scaleTopicSize; p++ {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions,
 			kmsg.ProduceRequestTopicPartition{Partition: p, Records: batch})

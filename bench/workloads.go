@@ -317,6 +317,7 @@ var workloads = []*workload{
 		ownBrokers: true, long: true, run: tierSmallObjects,
 		goals: []goal{lower("read s", 0, 0).atMost(60), lower("requests/object", 0, 0).atMost(1.1)},
 	},
+	crashPartitionsRow(1000),
 	restartPartitionsRow(10_000),
 	restartPartitionsRow(100_000, lower("restart s", 0, 0).atMost(10)),
 	scalePartitionsRow(1000),
