@@ -182,6 +182,7 @@ func (s *serverRun) addProvisioner(env *node.Env, loaded kafkaenv.Result) error 
 
 func (s *serverRun) runNode(ctx context.Context, env node.Env) error {
 	node.TuneRuntime()
+	go node.ReserveDescriptors(s.static)
 	n, err := s.newNode(env)
 	if err != nil {
 		return err

@@ -1,6 +1,9 @@
 package node
 
-import "github.com/travisjeffery/jocko/internal/config"
+import (
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
 
 // This file divides the file descriptor limit, which is often only 1,024:
 //
@@ -20,6 +23,15 @@ func maxLogFiles(fdLimit int, l config.Lookup) int {
 	}
 	return n
 }
+
+// ReserveDescriptors prepares the process for as many open log files as the configuration allows, which shortens a start with many
+// partitions. It blocks for some milliseconds, and may run beside the start.
+func ReserveDescriptors(static config.Map) {
+	vfs.ReserveDescriptors(min(maxLogFiles(vfs.MaxFiles(), static), maxReservedDescriptors))
+}
+
+// maxReservedDescriptors bounds the kernel's memory for descriptors that may never be used, which is 8 bytes for each.
+const maxReservedDescriptors = 1 << 16
 
 // clientDescriptors returns the number of descriptors that client connections may use; 0 means unlimited.
 func clientDescriptors(fdLimit int, l config.Lookup) int {
