@@ -218,6 +218,9 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 	if err := d.openMeta(dir); err != nil {
 		return err
 	}
+	if dir.device, err = d.env.fs.Device(dir.path); err != nil {
+		return err
+	}
 	if err := dir.discardStaleJournal(); err != nil {
 		return err
 	}
@@ -225,10 +228,7 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 		return err
 	}
 	dir.sameBoot = dir.hasCurrentBootID()
-	if err := dir.replayJournal(); err != nil {
-		return err
-	}
-	if err := d.loadDir(dir); err != nil {
+	if err := d.recoverDir(dir); err != nil {
 		return err
 	}
 	dir.listRecovered()

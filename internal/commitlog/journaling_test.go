@@ -369,6 +369,44 @@ func TestJournalOfEarlierCopyIsDiscarded(t *testing.T) {
 	})
 }
 
+// TestSecondPowerLossAfterReplay cuts the power again before each sync, truncation and removal of a startup, which replays the journal
+// and meanwhile recovers the logs. One of them has an incomplete write at its end.
+func TestSecondPowerLossAfterReplay(t *testing.T) {
+	for _, logCount := range []int{2, syncAllAtStartupFrom} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startJournaling(t, journalOptions(1<<30, "/a"))
+			var logs []*Log
+			for i := range logCount {
+				logs = append(logs, f.create(fmt.Sprint("t", i)))
+				f.write(logs[i], 'a', 3)
+			}
+			active := logs[0].segments.active()
+			file, err := f.mem.OpenWrite(active.file(logs[0].path, logSuffix))
+			must(t, err)
+			_, err = file.WriteAt(batch(1, 100, 1)[:80], active.size)
+			must(t, errors.Join(err, file.Close()))
+			before := f.mem
+			for _, policy := range []vfs.Policy{vfs.Synced, vfs.Written} {
+				disk := before.Crash(policy, 0)
+				var mu sync.Mutex
+				var states []*vfs.Mem
+				openDirs(t, vfs.NewFault(disk, func(op vfs.Op) error {
+					if slices.Contains([]vfs.OpKind{vfs.OpSync, vfs.OpSyncDir, vfs.OpSyncAll, vfs.OpTruncate, vfs.OpRemove}, op.Kind) {
+						mu.Lock()
+						defer mu.Unlock()
+						states = append(states, disk.Crash(vfs.Synced, 0))
+					}
+					return nil
+				}), f.opt)
+				for _, f.mem = range append(states, disk) {
+					f.checkAfterPowerLoss(logs[0])
+					f.checkAfterPowerLoss(logs[logCount-1])
+				}
+			}
+		})
+	}
+}
+
 // TestRestartSyncsOnce checks that the cost of a restart after a crash does not grow with the number of partitions.
 func TestRestartSyncsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -40,6 +40,7 @@ type logDir struct {
 	id           atomic.Pointer[protocol.UUID] // nil if meta.properties is unreadable
 	meta         metaProperties                // guarded by Dirs.metaMu
 	lock         vfs.Lock
+	device       uint64 // of the file system that lock.SyncAll syncs
 	flusher      *flusher
 	journal      *journal.Journal
 	checkpointer *checkpointer

@@ -64,7 +64,7 @@ func (o *logLoader) run() (err error) {
 			return err
 		}
 	}
-	scanned, err := o.loadSegments(l.cfg.Compact || t.files[compactionFile])
+	scanned, err := o.loadSegments(t.files)
 	if err != nil {
 		return err
 	}
@@ -257,7 +257,7 @@ func (o *logLoader) completeEpochs() error {
 
 // loadSegments initializes the state of the segments. After a clean shutdown it examines only the active segment. If
 // that is inconsistent, or after an unclean shutdown, it runs recovery from the recovery point and sets scanned.
-func (o *logLoader) loadSegments(compacted bool) (scanned bool, err error) {
+func (o *logLoader) loadSegments(files map[string]bool) (scanned bool, err error) {
 	l, p := o.log, &o.points
 	active := l.segments.active()
 	for i, s := range l.segments[:len(l.segments)-1] {
@@ -295,6 +295,6 @@ func (o *logLoader) loadSegments(compacted bool) (scanned bool, err error) {
 		o.recoveries <- struct{}{}
 		defer func() { <-o.recoveries }()
 	}
-	r := recovery{log: l, point: p.recovery, high: p.high, clean: p.clean, compacted: compacted}
+	r := recovery{log: l, point: p.recovery, high: p.high, clean: p.clean, files: files, compacted: l.cfg.Compact || files[compactionFile]}
 	return true, r.run()
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog/journal"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -40,38 +39,66 @@ func (d *logDir) discardStaleJournal() error {
 	return nil
 }
 
-// replayJournal restores the segments from the journal of the previous run, and removes that. It precedes the loading of the logs, so
-// recovery finds them as if only the process had crashed.
-func (d *logDir) replayJournal() error {
+// recoverDir replays the journal of the previous run, and then loads the logs, which recovery finds as if only the process had crashed.
+// Meanwhile it syncs their segments and removes the journal. If a crash lets a replay undo what recovery has cut off, the next recovery
+// cuts it off again, because nothing has been appended yet.
+func (d *Dirs) recoverDir(dir *logDir) error {
+	replayed, err := dir.replayJournal()
+	if err != nil {
+		return err
+	}
+	loaded := make(chan error, 1)
+	go func() { loaded <- d.loadDir(dir) }()
+	finishErr := replayed.Finish(dir.syncFiles) // As a new goroutine, it would wait for a CPU until the loading has ended.
+	loadErr := <-loaded
+	if finishErr != nil {
+		return explainReplayError(finishErr)
+	}
+	return loadErr
+}
+
+// replayJournal restores the segments from the journal of the previous run.
+func (d *logDir) replayJournal() (journal.Replayed, error) {
 	replayed, err := journal.Replay(journal.ReplayOptions{
-		FS: d.env.fs, Dir: d.path, Sync: d.syncFiles,
-		OpenWrite: func(path string) (vfs.File, error) { return openUnshared(d.env.fs, path) },
+		FS: d.env.fs, Dir: d.path, OpenWrite: func(path string) (vfs.File, error) { return openUnshared(d.env.fs, path) },
 	})
-	switch {
-	case errors.Is(err, journal.ErrCorrupt):
-		return fmt.Errorf("%w. It may hold acknowledged records of the last %v. To start without them, move %s and %s out of the directory",
-			err, 2*journal.Lifetime, journal.FileNames[0], journal.FileNames[1])
-	case vfs.IsNoSpace(err):
-		return fmt.Errorf("restore acknowledged records from the journal: %w. Free some space, and restart", err)
-	case err != nil:
-		return fmt.Errorf("restore acknowledged records from the journal: %w", err)
-	case replayed.Files > 0:
+	if err != nil {
+		return replayed, explainReplayError(err)
+	}
+	if replayed.Files > 0 {
 		d.sameBoot = false // Writes were lost, so the file system was detached.
 		d.env.opt.Logger.Info("restored records from the journal", "dir", d.path, "partitions", replayed.Files, "bytes", replayed.Bytes)
 	}
 	for _, name := range replayed.Missing {
 		d.env.opt.Logger.Error("segment with records in the journal is missing; a copy of it may lack its last records", "dir", d.path, "file", name)
 	}
-	return nil
+	return replayed, nil
 }
 
-// syncFiles syncs files in the directory's logs.
-func (d *logDir) syncFiles(paths []string) error {
-	if len(paths) >= syncAllAtStartupFrom && d.trySyncAll() {
-		paths = slices.DeleteFunc(paths, func(path string) bool { return d.sharesDeviceWith(filepath.Dir(path)) })
+func explainReplayError(err error) error {
+	switch {
+	case errors.Is(err, journal.ErrCorrupt):
+		return fmt.Errorf("%w. It may hold acknowledged records of the last %v. To start without them, move %s and %s out of the directory",
+			err, 2*journal.Lifetime, journal.FileNames[0], journal.FileNames[1])
+	case vfs.IsNoSpace(err):
+		return fmt.Errorf("restore acknowledged records from the journal: %w. Free some space, and restart", err)
+	default:
+		return fmt.Errorf("restore acknowledged records from the journal: %w", err)
 	}
+}
+
+// syncFiles syncs files in the directory's logs. It skips those that recovery has removed.
+func (d *logDir) syncFiles(paths []string) error {
+	isSyncedTogether := len(paths) >= syncAllAtStartupFrom && d.trySyncAll()
 	errs := make([]error, len(paths))
-	runParallel(closeWorkers, len(paths), func(i int) { errs[i] = syncFile(d.env.fs, paths[i]) })
+	runParallel(closeWorkers, len(paths), func(i int) {
+		if isSyncedTogether && d.sharesDeviceWith(filepath.Dir(paths[i])) {
+			return
+		}
+		if err := syncFile(d.env.fs, paths[i]); !errors.Is(err, fs.ErrNotExist) {
+			errs[i] = err
+		}
+	})
 	return errors.Join(errs...)
 }
 
@@ -90,9 +117,8 @@ func (d *logDir) trySyncAll() bool {
 
 // sharesDeviceWith reports whether a path is on the directory's file system.
 func (d *logDir) sharesDeviceWith(path string) bool {
-	own, ownErr := d.env.fs.Device(d.path)
-	other, otherErr := d.env.fs.Device(path)
-	return ownErr == nil && otherErr == nil && own == other
+	device, err := d.env.fs.Device(path)
+	return err == nil && device == d.device
 }
 
 // isOnDeviceOf reports whether a sync of the file system of d covers all of the log's files.

@@ -25,7 +25,8 @@ type recovery struct {
 	high  record.Offset // the checkpointed high watermark
 	clean bool          // the log ended at point when it was closed
 
-	compacted bool // gaps between offsets are normal
+	files     map[string]bool // in the log's directory before the recovery
+	compacted bool            // gaps between offsets are normal
 }
 
 func (r *recovery) run() error {
@@ -170,25 +171,31 @@ func belongsBefore(b record.Batch, next, point record.Offset) bool {
 // isValidEmpty reports whether an empty sealed segment is legitimate. If its indexes have entries, its batches were
 // lost.
 func (r *recovery) isValidEmpty(s *segment) bool {
-	l := r.log
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-		if b, err := readIndexFile(l.env.fs, s.file(l.path, suffix)); err != nil || !allZero(b) {
+		if b, err := r.readIndex(s, suffix); err != nil || !allZero(b) {
 			return false
 		}
 	}
 	return true
 }
 
+// readIndex returns the contents of one of a segment's indexes, or nil if that has not been written, as is usual for a small segment.
+func (r *recovery) readIndex(s *segment, suffix string) ([]byte, error) {
+	if !r.files[offsetFile(s.base, suffix)] {
+		return nil, nil
+	}
+	return readIndexFile(r.log.env.fs, s.file(r.log.path, suffix))
+}
+
 // prepareScan restores the segment's state up to the position where validation starts, and returns that position. It
 // is that of the last index entry below the recovery point if the indexes are valid up to there, and 0 otherwise.
 func (r *recovery) prepareScan(s *segment) (int64, error) {
-	l := r.log
 	size := s.size
-	offsets, err := readIndexFile(l.env.fs, s.file(l.path, indexSuffix))
+	offsets, err := r.readIndex(s, indexSuffix)
 	if err != nil {
 		return 0, err
 	}
-	times, err := readIndexFile(l.env.fs, s.file(l.path, timeIndexSuffix))
+	times, err := r.readIndex(s, timeIndexSuffix)
 	if err != nil {
 		return 0, err
 	}

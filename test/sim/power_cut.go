@@ -128,9 +128,7 @@ func (c *Cluster) loseAllPower(r *rand.Rand) {
 func (m *Machine) checkJournals() {
 	disk := m.disk.Crash(vfs.Written, 0)
 	for _, dir := range m.logDirs() {
-		replayed, err := journal.Replay(journal.ReplayOptions{
-			FS: disk, Dir: dir, OpenWrite: disk.OpenWrite, Sync: func([]string) error { return nil },
-		})
+		replayed, err := journal.Replay(journal.ReplayOptions{FS: disk, Dir: dir, OpenWrite: disk.OpenWrite})
 		if err != nil || replayed.Files > 0 {
 			m.c.t.Errorf("machine %d: the journal of %s has outdated entries for %d files (error: %v)", m.Number, dir, replayed.Files, err)
 		}

@@ -11,6 +11,6 @@
 // Invariants:
 //   - Rounds may overlap on the disk, but are reported as durable in order, because Replay stops at the first missing one.
 //   - An entry is live until its half is retired or Journal.Forget has returned for its file. A file with live entries may only
-//     be appended to, because Replay would undo any other change.
+//     be appended to, because Replay would undo any other change. Only a change that is repeated after each Replay may precede its Finish.
 //   - An entry is overwritten within about two lifetimes, and a journal that has stopped leaves no files.
 package journal

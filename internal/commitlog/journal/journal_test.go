@@ -57,14 +57,18 @@ func newStoredDir(t *testing.T) *vfs.Mem {
 }
 
 func replayDir(mem *vfs.Mem) (a, b string, err error) {
-	_, err = Replay(ReplayOptions{FS: mem, Dir: "/d", OpenWrite: mem.OpenWrite, Sync: func(paths []string) error {
+	syncFiles := func(paths []string) error {
 		for _, path := range paths {
 			if f, err := mem.Open(path); err != nil || f.Sync() != nil {
 				return errors.New("sync failed")
 			}
 		}
 		return nil
-	}})
+	}
+	replayed, err := Replay(ReplayOptions{FS: mem, Dir: "/d", OpenWrite: mem.OpenWrite})
+	if err == nil {
+		err = replayed.Finish(syncFiles)
+	}
 	contentsA, _ := vfs.ReadFile(mem, "/d/a")
 	contentsB, _ := vfs.ReadFile(mem, "/d/b")
 	return string(contentsA), string(contentsB), err

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -24,8 +23,6 @@ type ReplayOptions struct {
 	Dir string
 	// OpenWrite opens an existing file for writing.
 	OpenWrite func(path string) (vfs.File, error)
-	// Sync makes the contents of files durable.
-	Sync func(paths []string) error
 }
 
 // Replayed is the result of Replay.
@@ -34,12 +31,26 @@ type Replayed struct {
 	Bytes int64 // that were written to them
 	// Missing names the files that had live entries, but no longer exist. Only an operator can have removed them.
 	Missing []string
+
+	fs     vfs.FS
+	dir    string
+	halves []*half  // oldest first
+	paths  []string // of the files with live entries
 }
 
-// Replay repeats the writes that the files of a directory have lost, syncs all files with live entries, and removes the journal. It does
-// nothing if there is no journal. It skips files that no longer exist.
+// Finish syncs the files with live entries, and then removes the journal. A file that has lost nothing may still have its writes only in
+// the page cache. After an error, the journal stays. Nothing may be appended to the files before Finish has succeeded.
+func (r Replayed) Finish(sync func(paths []string) error) error {
+	if err := sync(r.paths); err != nil {
+		return err
+	}
+	return removeHalves(r.fs, r.dir, r.halves)
+}
+
+// Replay repeats the writes that the files of a directory have lost. It does nothing if there is no journal, and skips files that no longer
+// exist. The journal stays until Replayed.Finish, so Replay can be repeated after an error or a crash.
 //
-// It returns ErrCorrupt before it has changed any file. After any error, the journal stays, and Replay can be repeated.
+// It returns ErrCorrupt before it has changed any file.
 func Replay(opt ReplayOptions) (Replayed, error) {
 	r := replay{ReplayOptions: opt, extents: make(map[string][]extent)}
 	err := r.read()
@@ -49,10 +60,8 @@ func Replay(opt ReplayOptions) (Replayed, error) {
 	for _, h := range r.halves {
 		_ = h.file.Close() // It was only read.
 	}
-	if err != nil {
-		return r.result, err
-	}
-	return r.result, removeHalves(opt.FS, opt.Dir, r.halves)
+	r.result.fs, r.result.dir, r.result.halves = opt.FS, opt.Dir, r.halves
+	return r.result, err
 }
 
 type replay struct {
@@ -168,83 +177,6 @@ func (r *replay) addEntries(entries []byte, h *half, end int64) error {
 		e.size += size
 		e.checksum = crc32.Update(e.checksum, castagnoli, data)
 		e.pieces = append(e.pieces, piece{h, end - int64(len(rest)) - size, size})
-	}
-	return nil
-}
-
-// restoreFiles restores and syncs all files. A file that has lost nothing may still have its writes only in the page cache.
-func (r *replay) restoreFiles() error {
-	var paths []string
-	buf := make([]byte, 2*maxRoundSize)
-	for _, name := range slices.Sorted(maps.Keys(r.extents)) {
-		if !filepath.IsLocal(name) {
-			return fmt.Errorf("%w: it names the file %q", ErrCorrupt, name)
-		}
-		path := filepath.Join(r.Dir, name)
-		lost, err := r.findLost(path, r.extents[name], buf)
-		if errors.Is(err, fs.ErrNotExist) {
-			r.result.Missing = append(r.result.Missing, name)
-			continue
-		}
-		if err == nil && len(lost) > 0 {
-			err = r.restore(path, lost, buf)
-		}
-		if err != nil {
-			return err
-		}
-		paths = append(paths, path)
-	}
-	return r.Sync(paths)
-}
-
-// findLost returns the extents that a file lacks. It omits those that follow a gap at the file's end: they wait for a write that was
-// not in the journal and never became durable.
-func (r *replay) findLost(path string, extents []extent, buf []byte) (lost []extent, err error) {
-	file, err := r.FS.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	size, err := file.Size()
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range extents {
-		if e.position > size {
-			break
-		}
-		n, err := file.ReadAt(buf[:e.size], e.position)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, err
-		}
-		if int64(n) < e.size || crc32.Checksum(buf[:n], castagnoli) != e.checksum {
-			lost = append(lost, e)
-		}
-		size = max(size, e.position+e.size)
-	}
-	return lost, nil
-}
-
-// restore copies extents from the journal to their file.
-func (r *replay) restore(path string, lost []extent, buf []byte) (err error) {
-	file, err := r.OpenWrite(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	r.result.Files++
-	for _, e := range lost {
-		rest := buf
-		for _, p := range e.pieces {
-			if _, err := p.half.file.ReadAt(rest[:p.size], p.position); err != nil {
-				return err
-			}
-			rest = rest[p.size:]
-		}
-		if _, err := file.WriteAt(buf[:e.size], e.position); err != nil {
-			return err
-		}
-		r.result.Bytes += e.size
 	}
 	return nil
 }
