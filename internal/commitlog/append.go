@@ -89,9 +89,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	a.Throttle = l.space.policy.Throttle
 	l.isReplicating = false
 	began := time.Now()
-	if err = p.writeLocked(l, buf, &a); err == nil {
-		l.scheduleFlushesLocked()
-	}
+	err = p.writeLocked(l, buf, &a)
 	l.env.pacer.RecordProduce(began)
 	return a, err
 }
@@ -202,11 +200,7 @@ func (p *appender) prepareLocked(l *Log, buf []byte, epoch record.LeaderEpoch,
 // A rejected append leaves the log unchanged: the error is CORRUPT_MESSAGE for an invalid batch or offset, and
 // NOT_LEADER_OR_FOLLOWER during a truncation. Batches may exceed segment.bytes or be more than 2^31 offsets apart. If
 // they span several segments, a failed write keeps the batches written before it. It returns a storage error.
-func (l *Log) AppendFollower(buf []byte) (Appended, error) { return l.AppendFetched(buf, 0) }
-
-// AppendFetched is like AppendFollower for a response with the leader's high watermark. If that lies beyond the batches, the follower
-// is catching up, and their flush may wait for further ones; see MaxCatchUpUnsynced.
-func (l *Log) AppendFetched(buf []byte, leaderHighWatermark record.Offset) (Appended, error) {
+func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 	a, err := checkReplicated(buf)
 	if err != nil {
 		return Appended{}, err
@@ -229,11 +223,6 @@ func (l *Log) AppendFetched(buf []byte, leaderHighWatermark record.Offset) (Appe
 		n := runLength(buf, a, l.space.policy.RollBytes)
 		if err := l.appender.appendReplicatedLocked(l, buf[:n], &a); err != nil {
 			return Appended{}, err
-		}
-		if l.End() < leaderHighWatermark && l.mayDeferSyncLocked(n) {
-			l.scheduleCatchUpFlushesLocked()
-		} else {
-			l.scheduleFlushesLocked()
 		}
 		buf = buf[n:]
 	}
@@ -306,7 +295,7 @@ func checkReplicated(buf []byte) (Appended, error) {
 }
 
 // writeLocked writes validated batches to the active segment, rolling it first if necessary, and updates the log's
-// state. The caller must then schedule the flushes.
+// state.
 func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	s := l.segments.active()
 	now := int64(0)
@@ -335,6 +324,7 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	}
 	l.dirty += int64(len(buf))
 	l.offerToJournalLocked(s, buf)
+	l.scheduleFlushesLocked()
 	return nil
 }
 

@@ -164,3 +164,32 @@ func (l *Log) readFirstTimestampLocked(s *segment) error {
 	s.firstTimestamp = b.MaxTimestamp()
 	return nil
 }
+
+// scheduleFlushesLocked requests the flushes that are due after an append.
+func (l *Log) scheduleFlushesLocked() {
+	if l.cfg.Durable() || l.unflushed() >= l.cfg.FlushMessages {
+		l.requestSyncLocked()
+	}
+	if l.dirty-l.flushingBytes >= flushBytes {
+		l.dir.flusher.request(l, flushAll)
+	}
+	if s := l.segments.active(); s.writeback.isDue(s.size) {
+		l.dir.flusher.request(l, flushBehind)
+	}
+	if l.cfg.FlushAge != Never && !l.cfg.Durable() {
+		l.dir.flusher.requestAfter(l, l.cfg.FlushAge)
+	}
+}
+
+// UnsyncedBytes returns the bytes that have not been synced in place, in the segments that have unflushed records.
+func (l *Log) UnsyncedBytes() (n int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segments[max(l.segments.floor(l.FlushedOffset()), 0):] {
+		n += s.size - max(s.syncedSize, 0)
+	}
+	return n
+}
+
+// unflushed returns the number of offsets above the flushed offset.
+func (l *Log) unflushed() int64 { return l.end.Load() - l.flushed.Load() }

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -137,7 +136,7 @@ func TestFollowerFetchesAheadOnlyWhileCatchingUp(t *testing.T) {
 		if receive(10, 0) {
 			t.Error("a follower reported an unflushed position that admits it to the ISR")
 		}
-		if receive(commitlog.MaxCatchUpUnsynced, 1) {
+		if receive(maxCatchUpUnflushed, 1) {
 			t.Error("a follower fetched too far ahead of its flushes")
 		}
 		g.open()

@@ -54,6 +54,10 @@ func (p *Partition) followerLocked(epoch record.LeaderEpoch) (*follower, error) 
 	return nil, protocol.ErrNotLeaderOrFollower // this replica is the leader
 }
 
+// maxCatchUpUnflushed is the number of bytes by which a follower that is catching up may fetch ahead of its flushes. It keeps such a
+// follower from filling the disk's queue, behind which the producers of other partitions would wait.
+const maxCatchUpUnflushed = 8 << 20
+
 // NextFetch returns the follower's next fetch position in the given epoch. In durable mode, ready is false until the
 // fetched records are flushed, because a fetch acknowledges everything below its offset. A position below the leader's high watermark
 // commits nothing and admits no replica to the ISR, so a follower that is catching up need not wait. The partition's watches are
@@ -76,7 +80,7 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 	if p.acknowledgedEndLocked() >= at.Offset {
 		return at, true, nil
 	}
-	return at, at.Offset < f.leaderHighWatermark && p.log.UnsyncedBytes() <= commitlog.MaxCatchUpUnsynced, nil
+	return at, at.Offset < f.leaderHighWatermark && p.log.UnsyncedBytes() <= maxCatchUpUnflushed, nil
 }
 
 // FetchedData is the partition data in a leader's response to a follower fetch.
@@ -100,7 +104,7 @@ var ErrLogDiverged = errors.New("log diverges below the leader's log start offse
 // watermark). A rejected response changes nothing.
 //
 // It fails if the replica cannot follow in that epoch (see Partition), and with the errors of
-// commitlog.Log.AppendFetched. After ErrCompactionChanged the caller must call InheritCompaction, and after
+// commitlog.Log.AppendFollower. After ErrCompactionChanged the caller must call InheritCompaction, and after
 // ErrLogDiverged TruncateFullyAndStartAt, before the records can be appended.
 func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData) error {
 	p.mu.Lock()
@@ -121,7 +125,7 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 		data.Records = trimmed
 	}
 	if len(data.Records) > 0 {
-		if _, err := p.log.AppendFetched(data.Records, data.HighWatermark); err != nil {
+		if _, err := p.log.AppendFollower(data.Records); err != nil {
 			p.checkLogFailureLocked()
 			return err
 		}

@@ -84,7 +84,6 @@ type fetchState struct {
 	noSpace  bool             // paused for lack of disk space; see checkSpace
 	rejected bool             // the last response had a corrupt batch
 	awaited  bool             // the last response reached the leader's high watermark, so producers wait for the next position
-	isBehind bool             // the last response ended below the leader's high watermark
 	backoff  time.Duration    // backoff after the last error, or 0
 	backlog  throttle.Backlog // in offsets, while the replica is catching up
 	busy     atomic.Bool      // truncating, backing off or throttled
@@ -471,7 +470,7 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 	case err == nil && wasPaused: // nothing was written, so the backoff must keep growing if the disk is still full
 	case err == nil:
 		fs.backoff = 0
-		fs.awaited, fs.isBehind = res.lag <= 0, res.lag > 0
+		fs.awaited = res.lag <= 0
 		if len(fetched.Records) > 0 {
 			f.pace(fs, res, began)
 		}

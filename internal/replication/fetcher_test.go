@@ -32,12 +32,11 @@ func newFetcherFixture(t *testing.T) *fetcherFixture {
 func newFetcherFixtureOn(t *testing.T, fsys vfs.FS, minISR string) *fetcherFixture {
 	logger := slog.New(slog.DiscardHandler)
 	dirs, err := commitlog.OpenDirs(fsys, commitlog.DirsOptions{
-		Paths: []string{"/d"}, NodeID: 1, Logger: logger, MaxJournalBytes: 4 << 20,
+		Paths: []string{"/d"}, NodeID: 1, Logger: logger,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	dirs.EnableJournal()
 	ctx, cancel := context.WithCancel(t.Context())
 	var tasks sync.WaitGroup
 	tasks.Go(func() { _ = dirs.Run(ctx) })

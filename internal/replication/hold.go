@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"slices"
 	"time"
 )
 
@@ -11,11 +10,8 @@ const maxHold = 5 * time.Millisecond
 
 // awaitQuickFlushes waits until the records that were just appended are flushed, if their disks are quick. The next fetch can then
 // report the new positions, which would otherwise need a request of their own. On a slower disk, that request costs less than the
-// delay of the other partitions' records. It also costs less than delaying every step of a replica that is catching up.
+// delay of the other partitions' records.
 func (f *fetcher) awaitQuickFlushes(ctx context.Context) {
-	if slices.ContainsFunc(f.dirty, func(fs *fetchState) bool { return fs.isBehind }) {
-		return
-	}
 	var hold context.Context
 	for _, fs := range f.dirty {
 		log := fs.partition.Log()
