@@ -21,7 +21,8 @@ type devCluster struct {
 	log     io.Writer
 	logger  *slog.Logger // for what concerns all nodes
 	isMuted atomic.Bool
-	first   *devNode // the first run of broker 1
+	first   *devNode   // the first run of broker 1
+	initial []*devNode // the first run of each broker
 }
 
 type devNode struct {
@@ -70,6 +71,9 @@ func (c *devCluster) launch(b *localcluster.Broker, static config.Map, env node.
 	if c.first == nil {
 		c.first = n
 	}
+	if len(c.initial) < len(c.Brokers) {
+		c.initial = append(c.initial, n)
+	}
 	go n.serveConsole()
 	return n.Running, nil
 }
@@ -97,8 +101,11 @@ func (l devLog) Write(line []byte) (int, error) {
 }
 
 // describeConsole returns the URL of the first broker's console or why it is disabled, or "" without an admin endpoint.
+// It waits for the consoles of all brokers, because another one takes over if the first broker is killed.
 func (c *devCluster) describeConsole() string {
-	<-c.first.serving
+	for _, n := range c.initial {
+		<-n.serving
+	}
 	if c.first.AdminAddr() == "" {
 		return ""
 	}
