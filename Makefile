@@ -35,7 +35,7 @@ console: ## format the web console and rebuild its embedded assets (needs Node.j
 	cd internal/tool/console/ui && npm ci --no-audit --no-fund && npm run format && npm run build
 
 rewrite: ## update the golden files and script expectations; review the diff
-	TEST_INTEGRATION=1 go test $$(grep -rlE --include='*_test.go' 'internal/script"|flag.Bool\("rewrite"' . | grep -v '^./\(interop\|bench\)/' | xargs -r -n1 dirname | sort -u) -rewrite
+	TEST_INTEGRATION=1 go test $$(grep -rlE --include='*_test.go' 'internal/testing/script"|flag.Bool\("rewrite"' . | grep -v '^./\(interop\|bench\)/' | xargs -r -n1 dirname | sort -u) -rewrite
 
 docs: ## run the commands in the README and the tour; DOCS=-rewrite updates their output
 	go test -count=1 -run 'TestDocs|TestLinks' ./test/docs -docs $(DOCS)

@@ -20,7 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/base/throttle"
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 	"github.com/travisjeffery/jocko/test/s3server"

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/travisjeffery/jocko/internal/archive"
-	store "github.com/travisjeffery/jocko/internal/bucket"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
+	store "github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 	"github.com/travisjeffery/jocko/test/s3server"

@@ -30,8 +30,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 	xdgscram "github.com/xdg-go/scram"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 	"github.com/travisjeffery/jocko/test/ports"

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
-	"github.com/travisjeffery/jocko/internal/fault"
-	"github.com/travisjeffery/jocko/internal/localcluster"
-	"github.com/travisjeffery/jocko/internal/presence"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
+	"github.com/travisjeffery/jocko/internal/testing/presence"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 	"github.com/travisjeffery/jocko/internal/tool/control"
-	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // gossipDrainTime exceeds the timeouts of memberlist's probes and state exchanges, for which its shutdown does not

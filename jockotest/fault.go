@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/fault"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
 )
 
 // A FaultRule makes the next client requests that match it fail. Replication is never affected. If several rules match a

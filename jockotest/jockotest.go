@@ -60,11 +60,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
-	"github.com/travisjeffery/jocko/internal/localcluster"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
 )
 
 // A Broker is a running broker.

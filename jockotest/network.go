@@ -5,7 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 
-	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 )
 
 // InMemoryNetwork makes clients connect through Dial instead of the operating system. Addr is then an address in a

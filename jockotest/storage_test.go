@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 

@@ -4,9 +4,9 @@ import (
 	"crypto/tls"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
 )
 
 // TLS makes the listener use TLS (SSL, or SASL_SSL together with User), with a certificate for 127.0.0.1 and localhost from a

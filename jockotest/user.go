@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 )
 
 // User adds a user and makes the listener require SASL. The user can log in with SCRAM-SHA-256, SCRAM-SHA-512 or

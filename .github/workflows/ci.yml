@@ -59,7 +59,7 @@ jobs:
           bin/jocko cluster health --wait 60s
           kill $!
       - name: Test storage on the host's file system
-        run: go test -run "OnHostFileSystem|OpenFileSurvives" ./internal/vfs ./jockotest
+        run: go test -run "OnHostFileSystem|OpenFileSurvives" ./internal/base/vfs ./jockotest
 
   compose:
     strategy:

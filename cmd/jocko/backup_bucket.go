@@ -15,14 +15,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/archive"
-	"github.com/travisjeffery/jocko/internal/bucket"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
+	"github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 const bucketHelp = `URL defaults to the remote.storage.url of the cluster at --bootstrap. With a URL, the command needs

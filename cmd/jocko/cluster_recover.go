@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 func newClusterRecover() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/redact"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

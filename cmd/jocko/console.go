@@ -15,12 +15,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/clientconfig"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/hostcheck"
-	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
+	"github.com/travisjeffery/jocko/internal/security/hostcheck"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/console"
 )

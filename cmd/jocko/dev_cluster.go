@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/kafkaenv"
-	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/config/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
 	"github.com/travisjeffery/jocko/internal/tool/console"
 )
 

@@ -16,13 +16,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/fault"
-	"github.com/travisjeffery/jocko/internal/hostcheck"
-	"github.com/travisjeffery/jocko/internal/localcluster"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/presence"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/hostcheck"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
+	"github.com/travisjeffery/jocko/internal/testing/presence"
 	"github.com/travisjeffery/jocko/internal/tool/control"
 )
 

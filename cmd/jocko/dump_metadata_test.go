@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 

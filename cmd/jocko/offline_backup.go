@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )

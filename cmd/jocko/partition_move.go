@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/balance"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 )
 
 func newPartitionMove() *cobra.Command {

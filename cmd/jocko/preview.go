@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/preview"
+	"github.com/travisjeffery/jocko/internal/base/preview"
 )
 
 // previewCommands maps the names of top-level commands to the preview that they and all their subcommands belong to.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/textfile"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 func newProfile() *cobra.Command {

@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/tool/client"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 func newQuarantine() *cobra.Command {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/kafkaenv"
+	"github.com/travisjeffery/jocko/internal/config/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/console"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // newServer returns the command that runs a broker.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // explainStartError rewrites lock and listen errors to name the conflicting resource and the process that holds it.

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/redact"
-	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/base/redact"
+	"github.com/travisjeffery/jocko/internal/base/throttle"
 )
 
 // newServerLog returns the broker's structured, rate-limited logger.

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // ListOffsets (key 2)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // OffsetForLeaderEpoch (key 23)

@@ -8,9 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // WriteTxnMarkers (key 27)

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // TxnOffsetCommit (key 28)

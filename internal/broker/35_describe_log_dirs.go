@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // DescribeLogDirs (key 35, KIP-113)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

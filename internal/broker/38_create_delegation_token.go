@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // CreateDelegationToken (key 38, KIP-48)

@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 )
 
 // DescribeUserScramCredentials (key 50, KIP-554)

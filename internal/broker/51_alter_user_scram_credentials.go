@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

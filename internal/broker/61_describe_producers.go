@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // DescribeProducers (key 61, KIP-664)

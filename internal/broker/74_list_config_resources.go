@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

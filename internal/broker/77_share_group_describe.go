@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // ShareGroupDescribe (key 77, KIP-932)

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/coordinator/sharepartition"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/sharepartition"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // ShareFetch (key 78)

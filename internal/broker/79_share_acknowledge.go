@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/coordinator/sharepartition"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/sharepartition"
 )
 
 // ShareAcknowledge (key 79)

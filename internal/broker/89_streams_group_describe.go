@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // StreamsGroupDescribe (key 89, KIP-1071)

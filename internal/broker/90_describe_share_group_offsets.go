@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
-	"github.com/travisjeffery/jocko/internal/lag"
+	"github.com/travisjeffery/jocko/internal/monitor/lag"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

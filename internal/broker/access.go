@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/acl"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // access declares an API's authorization: the permissions that its handler may check, or why it checks none. An API

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // checkRow returns what a row fails to declare, and the declarations that contradict its schema, name or permissions.

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/security/quota"
 )
 
 // table returns the supported APIs in key order. A row declares an API's handler, permissions, size limits and

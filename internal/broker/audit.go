@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 )
 
 // maxAuditedName is longer than the values that the audit log keeps.

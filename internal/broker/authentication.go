@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/acl"
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/server"
 )
 

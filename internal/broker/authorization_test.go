@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/acl"
-	"github.com/travisjeffery/jocko/internal/history"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/monitor/history"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/authz"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/bucket"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/remote/bucket"
 )
 
 var backupActions = map[int8]string{

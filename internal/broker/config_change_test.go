@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 )
 
 // The values of passwords are not logged, nor those of unknown keys, which may be passwords.

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 var codeOfKind = map[record.Kind]protocol.Error{

@@ -1,9 +1,9 @@
 package broker
 
 import (
-	"github.com/travisjeffery/jocko/internal/fault"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
 )
 
 // injectFault matches a partition of a request against the fault rules, and returns the error with which it must fail, if

@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/travisjeffery/jocko/internal/replica"
+import "github.com/travisjeffery/jocko/internal/partition/replica"
 
 // clientLocation returns the client's rack and listener, or nil if it should read only from leaders.
 func (f *fetch) clientLocation() *replica.ClientLocation {

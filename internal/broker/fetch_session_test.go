@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // Replacing an idle session counts as an eviction. Rejecting or closing a session does not.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
-	"github.com/travisjeffery/jocko/internal/history"
+	"github.com/travisjeffery/jocko/internal/monitor/history"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

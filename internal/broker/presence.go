@@ -1,9 +1,9 @@
 package broker
 
 import (
-	"github.com/travisjeffery/jocko/internal/fault"
-	"github.com/travisjeffery/jocko/internal/presence"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
+	"github.com/travisjeffery/jocko/internal/testing/presence"
 )
 
 // The functions in this file report the activity of a test's clients to Options.Presence.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/replica"
 )
 
 // produceFromBroker serves the inter-node Produce requests that write to dead-letter queues. They identify topics by

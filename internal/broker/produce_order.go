@@ -5,9 +5,9 @@ import (
 	"hash/maphash"
 	"math"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // A log accepts any sequence from a producer that it has no state for, because that state may have expired. If such a

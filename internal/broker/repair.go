@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
+	"github.com/travisjeffery/jocko/internal/partition/repair"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/raft"
-	"github.com/travisjeffery/jocko/internal/repair"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // This file has the Jocko extensions of DescribeLogDirs and AlterReplicaLogDirs that report and repair corruption. They

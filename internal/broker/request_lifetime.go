@@ -6,12 +6,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/acl"
-	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 	"github.com/travisjeffery/jocko/internal/server"
 )
 

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 var errRegistryTopic = protocol.Reject(protocol.ErrInvalidTopicException,

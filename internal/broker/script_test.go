@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/authz"
 )

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/regex"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/regex"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // The compression types offered to clients, which are those that an OTLP receiver accepts.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/redact"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // This file charges the memory that a request needs to its principal (decision 0057). The charges are estimates, which

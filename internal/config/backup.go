@@ -1,6 +1,6 @@
 package config
 
-import "github.com/travisjeffery/jocko/internal/preview"
+import "github.com/travisjeffery/jocko/internal/base/preview"
 
 // Jocko-specific keys of the online backup. See package archiver.
 var (

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/preview"
+	"github.com/travisjeffery/jocko/internal/base/preview"
 )
 
 // Kafka's broker keys for SASL and delegation tokens.

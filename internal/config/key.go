@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/preview"
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/base/preview"
+	"github.com/travisjeffery/jocko/internal/base/redact"
 )
 
 // Resource is a config resource type, numbered as in the Kafka protocol.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/base/redact"
 )
 
 // Input holds the sources of a broker's static configuration, in increasing order of precedence.

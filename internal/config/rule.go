@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/base/redact"
 )
 
 // Rule validates a value of the correct type. The zero Rule accepts everything.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/preview"
+	"github.com/travisjeffery/jocko/internal/base/preview"
 )
 
 // The keys of tiered storage (KIP-405 and KIP-950). See decision 0080.

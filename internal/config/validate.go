@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/regex"
+	"github.com/travisjeffery/jocko/internal/base/regex"
 )
 
 // CheckTopic validates a topic's overrides against a broker's configuration. It fails with an *Error for the first

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // decide runs an operation and replays the records it returns.

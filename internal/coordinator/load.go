@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/base/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // loadBytes is the read size used when replaying the log.

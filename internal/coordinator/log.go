@@ -3,9 +3,9 @@ package coordinator
 import (
 	"errors"
 
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // Log is the partition that stores a shard's state. replica.Partition implements it.

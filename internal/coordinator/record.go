@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // A Record is one record of an internal topic. It is encoded as:

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // maxRecordOverhead is the maximum size of a record excluding its key and value.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
-	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
+	"github.com/travisjeffery/jocko/internal/testing/coordtest"
 )
 
 func (r *rig) commitOffset(metadata string, isTransactional bool) (err error) {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // A Response is the result that an operation's caller waits for. It is set on the shard's goroutine, by that

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // maxTenantWrite limits the records, other than tombstones, of one operation of a tenant, in bytes. Each record repeats

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
-	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
+	"github.com/travisjeffery/jocko/internal/testing/coordtest"
 )
 
 func TestSlowOperationsOfOneTenantLeaveTimeForOthers(t *testing.T) {

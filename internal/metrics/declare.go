@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/travisjeffery/jocko/internal/preview"
+	"github.com/travisjeffery/jocko/internal/base/preview"
 )
 
 // Kind is a Prometheus metric type.

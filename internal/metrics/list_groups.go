@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/travisjeffery/jocko/internal/preview"
+import "github.com/travisjeffery/jocko/internal/base/preview"
 
 const groups section = "Groups"
 

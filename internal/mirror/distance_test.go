@@ -12,13 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
-	"github.com/travisjeffery/jocko/internal/clientconfig"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/mirrorverify"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 

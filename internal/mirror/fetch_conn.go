@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // roundTripTimeout allows a long poll, and then as much time as kgo gives other requests. The client's dialer makes it

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/redact"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/redact"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // A partition is the state of a mirrored partition during one local leader epoch.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // Nodes on one machine each get an admin port. An explicit address is never replaced.

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/audit"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/security/audit"
 )
 
 // auditLoggers are the two inputs of the audit log. Both are nil if it is disabled.

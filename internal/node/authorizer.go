@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 )
 
 // newAuthorizer returns the configured authorizer, or nil if there is none. The ACLs are part of the metadata image,

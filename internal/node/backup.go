@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/archiver"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/remotelog"
+	"github.com/travisjeffery/jocko/internal/remote/archiver"
+	"github.com/travisjeffery/jocko/internal/remote/remotelog"
 )
 
 // newArchiver creates this node's part of the online backup, and registers its handlers and metrics.

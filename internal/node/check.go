@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
 )
 
 // Check performs the steps of a node's startup that validate its configuration, with the dynamic configs in img. It

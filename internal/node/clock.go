@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/timing"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // This file supplies the node's timing.ExpiryClock with the time of the previous run and with the clocks of other nodes.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/cluster/serf"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/serf"
 )
 
 // loadSecrets reads the cluster's shared secrets. There is a single empty one if none is set, which is allowed only on

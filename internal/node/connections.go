@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/base/admission"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 

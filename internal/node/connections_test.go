@@ -19,9 +19,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 	"github.com/travisjeffery/jocko/test/hostile"
 )
 

@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
-	"github.com/travisjeffery/jocko/internal/history"
-	"github.com/travisjeffery/jocko/internal/lag"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/history"
+	"github.com/travisjeffery/jocko/internal/monitor/lag"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // newGroups creates the group coordinator.

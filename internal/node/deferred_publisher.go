@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 )
 
 // deferredPublisher forwards metadata images once a target is attached. Until then it keeps only the latest.

@@ -1,8 +1,8 @@
 package node
 
 import (
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // This file divides the file descriptor limit, which is often only 1,024:

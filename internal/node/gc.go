@@ -7,7 +7,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // groupConfig disables the initial rebalance delay.

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/redact"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
-	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/healthmonitor"
-	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/monitor/healthmonitor"
 	"github.com/travisjeffery/jocko/internal/registry"
-	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // newHealthMonitor creates the monitor, and registers its handlers and metrics.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/history"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/history"
 )
 
 // BenchmarkHistory samples a broker with 10,000 partitions, all of which have traffic, and 1,000 groups that each lag in

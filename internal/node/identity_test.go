@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // The archive was written by a version that identified Raft servers by node and directory. It has topic t with five

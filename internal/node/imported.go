@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
+	"github.com/travisjeffery/jocko/internal/cluster/serf"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/raft"
-	"github.com/travisjeffery/jocko/internal/serf"
-	"github.com/travisjeffery/jocko/internal/textfile"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // importState is the state of a node that `jocko import kafka` created, until it is a member of its cluster.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/rpc"
-	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (

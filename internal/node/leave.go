@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
-	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
 // levels maps Kafka's log level names to slog levels. TRACE and FATAL map to the nearest level.

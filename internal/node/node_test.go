@@ -20,13 +20,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/replica"
-	"github.com/travisjeffery/jocko/internal/timing"
-	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 )
 
 // memberlist does not wait for in-flight probes and state exchanges, which end on their own within seconds.

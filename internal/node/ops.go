@@ -10,12 +10,12 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/hostcheck"
-	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
+	"github.com/travisjeffery/jocko/internal/security/hostcheck"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // serveOps starts the admin endpoint. It starts first and stops last, so that monitoring can tell a long recovery

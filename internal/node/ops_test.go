@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // The broker is blocked while it opens its logs and again while it closes them. It must stay live throughout, or a

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/serf"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/serf"
 )
 
 // bind opens the inter-node RPC and gossip listeners. Firewalls and published ports depend on their defaults, so a node

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // Containers form a cluster with only the ports that Kafka needs, and leave a default only for a node on the same host.

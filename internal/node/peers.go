@@ -13,16 +13,16 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/membership"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
+	"github.com/travisjeffery/jocko/internal/cluster/rpc"
+	"github.com/travisjeffery/jocko/internal/cluster/serf"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
-	"github.com/travisjeffery/jocko/internal/membership"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/raft"
-	"github.com/travisjeffery/jocko/internal/rpc"
-	"github.com/travisjeffery/jocko/internal/serf"
-	"github.com/travisjeffery/jocko/internal/textfile"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // peers holds the state of a clustered node. Its fields are in order of initialization.

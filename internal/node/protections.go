@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
 // A node's registration remembers the configs that protect records and restrict access. They therefore survive the loss of its

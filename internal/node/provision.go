@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
-	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/lag"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/monitor/lag"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (

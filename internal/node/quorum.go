@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 
-	"github.com/travisjeffery/jocko/internal/membership"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/membership"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/raft"
 )
 
 // quorum exposes the metadata log's Raft servers to other packages.

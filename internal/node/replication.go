@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/partition/replication"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/replication"
 )
 
 // newReplication creates the component that replicates records between this broker and others.

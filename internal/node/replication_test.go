@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 )
 
 // testCluster is a cluster on an in-memory network. It must be used inside a synctest bubble.

@@ -4,8 +4,8 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 )
 
 // Report summarizes a broker's state after startup.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 )
 
 // holdRetentionAfterLoss suspends the cluster's retention if this node has lost the end of the metadata log, and no other voter has

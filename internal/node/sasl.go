@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/auth/kerberos"
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/textfile"
+	"github.com/travisjeffery/jocko/internal/security/auth/kerberos"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 )
 
 // authentication is a node's SASL configuration.

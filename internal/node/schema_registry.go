@@ -12,10 +12,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
 	"github.com/travisjeffery/jocko/internal/registry"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 )
 
 // maxRegistryConnections is far above the admin endpoint's, because every serializer keeps a connection.

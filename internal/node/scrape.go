@@ -4,12 +4,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
+	"github.com/travisjeffery/jocko/internal/partition/replication"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/replica"
-	"github.com/travisjeffery/jocko/internal/replication"
 )
 
 // newMetrics creates the registry. Until components register their metrics, it reports only that the node is not

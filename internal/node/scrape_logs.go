@@ -4,10 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
+	"github.com/travisjeffery/jocko/internal/storage/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/storage/retention"
 )
 
 // registerLogMetrics exports the metrics of the log dirs, log recovery and the cleaner.

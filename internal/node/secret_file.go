@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/travisjeffery/jocko/internal/textfile"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 )
 
 // secretFile is a file of secrets that is applied at startup and again whenever it changes. It is not safe for

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // redirectClients wakes the consumers of stalled log directories and disconnects the clients whose

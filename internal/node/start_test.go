@@ -9,12 +9,12 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/raft"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // The test cuts the power after each operation of a first start. No log dir may have a cluster ID that the metadata

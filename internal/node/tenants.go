@@ -4,10 +4,10 @@ import (
 	"math"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/throttle"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/tenant"
-	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // newTenantLedger creates the ledger of tenants, and connects it to the logs and the metrics.

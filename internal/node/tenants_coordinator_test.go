@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // newCommit returns a request that commits an offset of topic t the given number of times.

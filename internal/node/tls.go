@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 )
 
 // reloadInterval is how often certificates and secret files are read. Comparing contents works with every way of

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

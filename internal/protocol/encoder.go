@@ -5,7 +5,7 @@ import (
 	"math"
 	"unicode/utf8"
 
-	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/base/pool"
 )
 
 // Encoder builds a message from its own bytes interleaved with the ranges of Records. It can be reused without

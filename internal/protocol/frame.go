@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sync/atomic"
 
-	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/base/pool"
 )
 
 // Size classes of pooled frames are powers of two, from 1 KiB to 8 MiB. Larger frames are left to

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // golden returns typical requests and responses of the hot APIs.

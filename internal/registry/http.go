@@ -14,13 +14,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/certs"
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	brokerconfig "github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/hostcheck"
-	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/hostcheck"
 )
 
 // ListenerName identifies the HTTP endpoint in metrics and in the audit log.

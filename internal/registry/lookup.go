@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/registry/schema"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // findVersion returns the version of a subject that has the schema in the request.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // A mode says which changes a subject, or the whole registry, accepts.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	brokerconfig "github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/registry/schema"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // A schemaResponse describes a schema.

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // A subjectState is what a registration depends on, apart from its references.

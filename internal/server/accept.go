@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // accept accepts connections on one listener until ctx ends.

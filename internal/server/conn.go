@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/base/admission"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // Conn is a client connection.

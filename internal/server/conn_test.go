@@ -17,8 +17,8 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/tenant"
 )
 
 // inBubble runs f against a server with in-memory connections, in virtual time.

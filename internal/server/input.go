@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/base/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/base/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

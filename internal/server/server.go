@@ -29,11 +29,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/admission"
+	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/base/throttle"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/tenant"
-	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // Handler handles requests.

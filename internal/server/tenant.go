@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/admission"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // tenantConnections divides the connection slots between tenants (decision 0057).

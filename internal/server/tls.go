@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"sync"
 
+	"github.com/travisjeffery/jocko/internal/base/pool"
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

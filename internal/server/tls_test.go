@@ -20,12 +20,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/admission"
-	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // tlsListener returns a listener and a client configuration with a certificate for alice. The listener has the name

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // Go's scheduler is fair to goroutines, so a tenant with a hundred busy connections would delay every step of any other

@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 	"github.com/travisjeffery/jocko/test/ports"
 )
 

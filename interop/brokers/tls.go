@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 	"github.com/travisjeffery/jocko/test/ports"
 )
 

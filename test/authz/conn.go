@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 )
 
 // timeout bounds every wait. It is generous, because a JVM on a busy machine is slow.

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/vfs"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 )
 
 // DataDir is the log dir of brokers in memory.

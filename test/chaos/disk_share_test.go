@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 

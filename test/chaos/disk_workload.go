@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // MetadataState is the metadata in effect from a given file system operation onward.

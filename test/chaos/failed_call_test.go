@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 

@@ -3,7 +3,7 @@ package chaos
 import (
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 )
 
 // FailingCall fails one call of a kind.

@@ -3,7 +3,7 @@ package chaos
 import (
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 )
 
 // ForeignFile is the file that FillDisk grows.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // HealthyClient runs alongside misbehaving clients and verifies that it gets prompt responses and loses no records.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // IdempotentProducer keeps up to five batches in flight to one partition, like Kafka's clients, and resends

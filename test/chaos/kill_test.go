@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // TopicChanger creates, changes and deletes topics, and deletes records from other topics.

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // TestUnreadableLogDirKeepsPartitionsOffline starts with one of two log directories unreadable. Its partitions must

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/ports"
 )
 

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/kafkaenv"
+	"github.com/travisjeffery/jocko/internal/config/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // loadConfig loads a configuration and fails the test if any key has no effect.

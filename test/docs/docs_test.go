@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 var runDocs = flag.Bool("docs", false, "run the commands of the README, the tour and the other tutorials")

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/protocol/schema"
-	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // A Kind is a class of attacks.

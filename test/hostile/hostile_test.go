@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/authz"
 	"github.com/travisjeffery/jocko/test/hostile"
 	"github.com/travisjeffery/jocko/test/tier"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/protocol/schema"
-	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // longString leaves space for the suffix that a broker appends to make a member ID.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
 )
 
 // The backup's model (decision 0079) has one partition, of which it sees only the leader's committed records. Package archive

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
 )
 
 // backupModel applies steps to its state. A step returns false if it is not enabled, and the state is then discarded.

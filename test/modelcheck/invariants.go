@@ -5,8 +5,8 @@ import (
 	"math/bits"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/partition/replica/isr"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 func (s set) len() int { return bits.OnesCount8(uint8(s)) }

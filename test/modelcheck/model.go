@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/partition/replica/isr"
 )
 
 // A step is one possible transition. A trace identifies it by its index in model.steps.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/partition/replica/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // replica is a node expanded into the types of the production protocol. It is loaded from a state and saved back.

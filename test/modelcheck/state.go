@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog/epochs"
 )
 
 const (

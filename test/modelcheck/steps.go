@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/partition/replica/isr"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // Broker steps. Each returns false if it is not enabled, in which case it may have modified the state.

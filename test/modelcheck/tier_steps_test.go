@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/travisjeffery/jocko/internal/archive"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
 )
 
 // The model of tiered storage (decision 0080) has one partition with two replicas, and sees only committed records. Package archive

@@ -19,11 +19,11 @@ import (
 // cover the documented guarantees, the checkers and security. The format is:
 //
 //	== description of the fault
-//	internal/commitlog/flush.go
+//	internal/storage/commitlog/flush.go
 //	- a line of that file
 //	- the line after it
 //	+ the replacement, if any
-//	? ./internal/commitlog TestGroupFlush|TestOther
+//	? ./internal/storage/commitlog TestGroupFlush|TestOther
 //
 // The lines to replace must occur exactly once in the file, ignoring indentation. More edits, also of other files,
 // may precede the final line, which gives the package and the pattern for go test -run. Lines that begin with # are

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
 	"github.com/travisjeffery/jocko/test/ports"
 	"github.com/travisjeffery/jocko/test/tier"
 )

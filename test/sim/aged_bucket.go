@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/bucket"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 

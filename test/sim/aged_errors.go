@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 

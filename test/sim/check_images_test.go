@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/partition/replica"
 )
 
 // imageChecker checks the invariants of each metadata image that a node applies.

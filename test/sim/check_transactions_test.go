@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/storage/retention"
 	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
 )

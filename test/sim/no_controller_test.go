@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
 )

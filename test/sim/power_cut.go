@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog/journal"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog/journal"
 )
 
 // activity is work of a broker that takes several changes to its disk, between which the power can fail.

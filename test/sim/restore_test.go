@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 

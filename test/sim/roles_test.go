@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/tool/client"

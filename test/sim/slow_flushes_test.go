@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // newSharedDiskTest returns a cluster with default settings, so each broker has its partitions and its metadata log on one disk. Each

@@ -15,9 +15,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/base/regex"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/regex"
-	"github.com/travisjeffery/jocko/internal/textfile"
 )
 
 // The classes of the providers.

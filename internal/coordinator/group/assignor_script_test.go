@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // TestAssignorScripts runs the scripts in testdata/assignor:

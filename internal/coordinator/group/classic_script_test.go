@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // Script commands for classic groups. A client's member IDs are its name plus a number.

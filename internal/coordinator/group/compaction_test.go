@@ -9,8 +9,8 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // TestScriptsAfterCompaction checks that each script's log loads the same state after compaction up to any point.

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
-	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/testing/coordtest"
 )
 
 // benchConsumers returns a coordinator backed by an in-memory log, with topics t0, t1, ... of 100 partitions each.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // groupToJoin returns the group that receives a heartbeat and any records that must be written first. If joins is

@@ -7,12 +7,12 @@ import (
 	"regexp/syntax"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/base/regex"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/regex"
-	"github.com/travisjeffery/jocko/internal/tenant"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // maxRegexBytes limits the length of a regex, because matching time grows with it. Kafka has no limit.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // Script commands for share groups:

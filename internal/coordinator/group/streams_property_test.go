@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // TestStreamsGroupProperty runs clients that join, leave, crash, lose responses and revoke tasks late, while

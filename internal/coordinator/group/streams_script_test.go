@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // Script commands for streams groups:

@@ -10,7 +10,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // commitManyOffsets commits the given number of offsets, size per group.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 )
 
 func TestTopicHashesDropDeletedTopics(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // AddPartitions adds partitions to a producer's transaction, starting one if necessary. version is the client's

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // TestScriptsWithFailedAppend runs every script once per append, failing that append either before or after the

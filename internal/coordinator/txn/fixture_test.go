@@ -13,12 +13,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
-	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/testing/coordtest"
 )
 
 // rig is a coordinator backed by an in-memory log.

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/base/regex"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/regex"
-	"github.com/travisjeffery/jocko/internal/tenant"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 // Description is a transactional ID as reported by DescribeTransactions.

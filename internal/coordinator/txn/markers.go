@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // Markers describes the markers that end one transaction in its partitions.

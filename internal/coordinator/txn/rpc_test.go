@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/testing/coordtest"
 )
 
 // fakeNodes is an rpc.Caller for nodes 1 and 2, as seen from node 1. A node without a handler is unreachable.

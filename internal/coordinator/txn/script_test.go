@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/script"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/testing/script"
 )
 
 // TestScripts runs the scripts in testdata. Each command prints its response, followed by the records and markers it

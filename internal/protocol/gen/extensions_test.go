@@ -41,7 +41,7 @@ func TestJSONTypesExist(t *testing.T) {
 				continue
 			}
 			pkg, name, _ := strings.Cut(f.JSON, ".")
-			files, _ := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
+			files, _ := filepath.Glob(filepath.Join("../..", "*", pkg, "*.go"))
 			declares := func(file string) bool {
 				source, err := os.ReadFile(file)
 				return err == nil && strings.Contains(string(source), "\ntype "+name+" struct")

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/protocol/schema"
-	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // The golden files are the output of Apache Kafka 4.3.1's kafka-dump-log with --offsets-decoder and

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dlclark/regexp2/v2"
 
-	"github.com/travisjeffery/jocko/internal/regex"
+	"github.com/travisjeffery/jocko/internal/base/regex"
 )
 
 const (

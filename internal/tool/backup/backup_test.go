@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 	"github.com/travisjeffery/jocko/internal/tool/backup"
-	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 

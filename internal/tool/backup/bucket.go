@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/travisjeffery/jocko/internal/archive"
-	"github.com/travisjeffery/jocko/internal/bucket"
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
+	"github.com/travisjeffery/jocko/internal/remote/bucket"
 )
 
 // parallelRequests is the number of listings, and of downloads, that run at once to hide the latency of a bucket.

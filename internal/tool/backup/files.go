@@ -11,8 +11,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // workers is the number of files that are copied concurrently, which overlaps their fsyncs.

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/raft"
-	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/raft"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
 
 // Verify reads all files of the backup in dir and compares them with its manifest. It returns the first failure: a file

@@ -25,8 +25,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/auth/kerberos"
-	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/security/auth/kerberos"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 // Options configures the connection to a cluster.

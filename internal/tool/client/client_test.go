@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/localcluster"
-	"github.com/travisjeffery/jocko/internal/timing"
-	"github.com/travisjeffery/jocko/internal/virtualnet"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
+	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 )
 
 // TestOpenTimesOut checks that Open waits until the timeout and calls OnNoResponse once, after a second.

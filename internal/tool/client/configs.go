@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/base/redact"
 )
 
 // ConfigKinds maps command-line names to config resource types. "cluster" is a broker resource with an empty name.

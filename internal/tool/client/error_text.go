@@ -27,7 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/oauth2"
 
-	"github.com/travisjeffery/jocko/internal/redact"
+	"github.com/travisjeffery/jocko/internal/base/redact"
 )
 
 // ErrorText formats err for the user. It replaces the text of wrapped library errors, such as "dial tcp 127.0.0.1:1:

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 )
 
 // GroupOffset is a group's position in a partition that it is assigned or has committed.

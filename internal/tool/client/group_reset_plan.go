@@ -7,7 +7,7 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/travisjeffery/jocko/internal/textfile"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
 )
 
 // ResetPlan holds offsets by group, topic and partition.

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/balance"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 )
 
 // Incomplete is the error of a call whose result is valid, but lacks the parts that unavailable brokers hold. It is an

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/storage/retention"
 )
 
 // LogDir is a directory in which a broker keeps logs.

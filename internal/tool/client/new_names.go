@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 )
 
 // CheckNewName rejects a name that begins or ends with white space or an invisible character. Brokers accept such a name, but

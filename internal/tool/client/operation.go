@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 

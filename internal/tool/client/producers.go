@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 )
 
 // PartitionProducers is one broker's DescribeProducers result for one partition.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/security/quota"
 )
 
 // Quotas is one entity of `quota list --format json`.

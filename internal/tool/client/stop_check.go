@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 )
 
 // clusterState is what Kafka's APIs say about a cluster's brokers, quorum and partitions.

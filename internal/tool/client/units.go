@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/redact"
 )
 
 // durationUnits maps the last element of a config key's name to the unit of its value.

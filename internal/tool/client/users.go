@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 // scramIterations is the iteration count of new credentials, which is kafka-configs' default and Kafka's minimum.

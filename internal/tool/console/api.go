@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
 )

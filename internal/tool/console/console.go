@@ -20,9 +20,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/hostcheck"
-	"github.com/travisjeffery/jocko/internal/ops"
-	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/base/throttle"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
+	"github.com/travisjeffery/jocko/internal/security/hostcheck"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 

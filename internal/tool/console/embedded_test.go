@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/auth/certs"
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/jockotest"
 )

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/admission"
-	"github.com/travisjeffery/jocko/internal/ops"
-	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/base/throttle"
+	"github.com/travisjeffery/jocko/internal/monitor/ops"
 )
 
 // The limits keep a console that runs inside a broker from competing with its clients and health checks.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

@@ -22,9 +22,9 @@ import (
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/clientconfig"
-	"github.com/travisjeffery/jocko/internal/fault"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )

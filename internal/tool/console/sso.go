@@ -15,8 +15,8 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/clientconfig"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 // Single sign-on is the authorization code flow with PKCE (decision 0061). The provider redirects to the application

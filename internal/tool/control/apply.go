@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/travisjeffery/jocko/internal/auth/sasl"
-	"github.com/travisjeffery/jocko/internal/textfile"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/localcluster"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
 )
 
 func (a *API) lookupBroker(id string) (*localcluster.Broker, error) {

@@ -23,11 +23,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/fault"
-	"github.com/travisjeffery/jocko/internal/localcluster"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/presence"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
+	"github.com/travisjeffery/jocko/internal/testing/presence"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/fault"
+	"github.com/travisjeffery/jocko/internal/testing/fault"
 )
 
 type faultRule struct {

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/travisjeffery/jocko/internal/localcluster"
-	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/testing/localcluster"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

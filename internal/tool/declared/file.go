@@ -20,11 +20,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/provider"
-	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
+	"github.com/travisjeffery/jocko/internal/security/quota"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

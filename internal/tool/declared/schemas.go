@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/travisjeffery/jocko/internal/textfile"
+	"github.com/travisjeffery/jocko/internal/base/textfile"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/travisjeffery/jocko/internal/health"
-	"github.com/travisjeffery/jocko/internal/timing"
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/balance"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

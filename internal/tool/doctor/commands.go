@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

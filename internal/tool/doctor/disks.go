@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/storage/retention"
+	"github.com/travisjeffery/jocko/internal/storage/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

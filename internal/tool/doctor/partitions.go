@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/balance"
-	"github.com/travisjeffery/jocko/internal/health"
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/storage/retention"
+	"github.com/travisjeffery/jocko/internal/storage/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

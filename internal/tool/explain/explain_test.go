@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/storage/retention"
+	"github.com/travisjeffery/jocko/internal/storage/retention/forecast"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 

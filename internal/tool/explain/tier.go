@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/retention/forecast"
+	"github.com/travisjeffery/jocko/internal/storage/retention/forecast"
 )
 
 // Tier is the forecast of where a tiered topic's records are. It is also the JSON output.

@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/controller"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/security/quota"
 )
 
 // readMetadata reads all available copies of the metadata log and returns the most up to date one. A broker's own copy

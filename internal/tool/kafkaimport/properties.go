@@ -13,13 +13,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/config/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/config/provider"
-	"github.com/travisjeffery/jocko/internal/kafkaenv"
-	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
-	"github.com/travisjeffery/jocko/internal/textfile"
-	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // readKafkaConfig reads the node's server.properties. The import needs it, because the metadata has no static

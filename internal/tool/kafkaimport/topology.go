@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
 // selectTopology sets p.voters if the nodes keep their roles. They do unless every broker is a voter and the reverse, or

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/base/pool"
 )
 
 // chunkBytes is the read size. A chunk grows to fit a longer record.

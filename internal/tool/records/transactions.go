@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // Limits on the search for the markers of the transactions above the last stable offset.

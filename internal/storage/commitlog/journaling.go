@@ -1,0 +1,266 @@
+package commitlog
+
+import (
+	"errors"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/base/vfs"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/storage/commitlog/journal"
+)
+
+// In durable mode, a small append becomes durable through its log directory's journal, and any other through a flush of its segment
+// in place. The journal repeats writes at their positions in a .log file, which requires two rules:
+//
+//   - Only an anchored segment uses the journal. A flush in place anchors the active segment, because it makes the file's name and
+//     all earlier segments durable.
+//   - A segment leaves the journal before its file is shortened, replaced, renamed or removed; see leaveJournalFlushLocked.
+
+// maxJournaledBytes is the most that a log may have to make durable for its append to use the journal. Larger amounts are flushed in
+// place, so that they are written only once.
+const maxJournaledBytes = 64 << 10
+
+// journaledSegment is the state of a segment that has offered appends to a journal. It is guarded by Log.mu.
+type journaledSegment struct {
+	journal.File
+	log     *Log
+	segment *segment
+	dir     *logDir
+
+	accepted int64 // the position after the last append that the journal has accepted
+	durable  int64 // the position below which the journal or the file holds everything durably
+	// run is the latest range that is durable in the journal without a gap. Its tag is the offset after it. It counts only once
+	// everything before it is durable.
+	run journal.Write
+}
+
+// anchorLocked lets the active segment use the journal, after a flush in place has made the offsets below end durable.
+func (l *Log) anchorLocked(end record.Offset) {
+	s := l.segments.active()
+	// The target of a link may be absent at the next startup, and a future log is about to be renamed.
+	if !s.isAnchored && s.syncedSize > 0 && end > s.base && !l.hasLinks && filepath.Base(l.path) == l.tp.String() {
+		s.isAnchored = true
+	}
+}
+
+// offerToJournalLocked offers the journal the bytes that have just been appended to s.
+func (l *Log) offerToJournalLocked(s *segment, appended []byte) {
+	if !s.isAnchored || !l.cfg.Durable() || !l.env.isJournalEnabled.Load() {
+		return
+	}
+	if s.journaled == nil {
+		s.journaled = &journaledSegment{log: l, segment: s, dir: l.dir}
+		s.journaled.File = journal.File{Name: path.Join(l.tp.String(), offsetFile(s.base, logSuffix)), Owner: s.journaled}
+	}
+	j := s.journaled
+	isSmall := s.size-max(j.durable, s.syncedSize) <= maxJournaledBytes
+	if isSmall && l.dir.journal.Append(&j.File, s.size-int64(len(appended)), appended, int64(l.End())) {
+		j.accepted = s.size
+	}
+}
+
+// awaitsJournalLocked reports whether the journal has accepted the last append. Each earlier append is then in the journal too, or has
+// requested its own flush.
+func (l *Log) awaitsJournalLocked() bool {
+	s := l.segments.active()
+	return s.journaled != nil && s.journaled.accepted == s.size
+}
+
+// quickRound is the duration below which a write to the journal takes less time than a request to another broker.
+const quickRound = 500 * time.Microsecond
+
+// AwaitsQuickFlush reports whether the log's last append is about to become durable through a journal on a quick disk. It does not block.
+func (l *Log) AwaitsQuickFlush() bool {
+	if l.unflushed() <= 0 || l.logDir().journal.MinLatency() >= quickRound || !l.mu.TryLock() {
+		return false
+	}
+	defer l.mu.Unlock()
+	return l.awaitsJournalLocked()
+}
+
+// findDurableEndLocked returns the offset below which the journal and the file together hold the log, or 0 if the journal adds nothing.
+func (j *journaledSegment) findDurableEndLocked() record.Offset {
+	if j == nil || j.run.From > max(j.durable, j.segment.syncedSize) {
+		return 0
+	}
+	j.durable = j.run.To
+	return record.Offset(j.run.Tag)
+}
+
+// OnDurable implements journal.Owner.
+func (j *journaledSegment) OnDurable(w journal.Write) {
+	l := j.log
+	l.mu.Lock()
+	if w.From == j.run.To {
+		w.From = j.run.From
+	}
+	j.run = w
+	after := l.raiseFlushedLocked(j.findDurableEndLocked())
+	l.mu.Unlock()
+	after()
+}
+
+// OnAbandoned implements journal.Owner.
+func (j *journaledSegment) OnAbandoned() {
+	l := j.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	j.accepted = 0
+	l.requestSyncLocked()
+}
+
+// leaveJournalFlushLocked syncs segments in place, and durably voids their entries in the journal. They do not use the journal again
+// before the next flush. After an error, the log directory is offline, and their files must not change.
+func (l *Log) leaveJournalFlushLocked(segments []*segment) error {
+	var leaving []*journaledSegment
+	l.mu.Lock()
+	for _, s := range segments {
+		s.isAnchored = false
+		if s.journaled != nil {
+			leaving = append(leaving, s.journaled)
+		}
+	}
+	l.mu.Unlock()
+	for _, j := range leaving {
+		if j.dir.journal.IsLive(&j.File) {
+			if err := j.syncFlushLocked(); err != nil {
+				return err
+			}
+			if j.dir.journal.Forget(&j.File) != nil {
+				return j.dir.Err()
+			}
+		}
+		l.mu.Lock()
+		j.segment.journaled = nil
+		l.mu.Unlock()
+	}
+	return nil
+}
+
+// syncFlushLocked syncs the segment's file, unless an operator has removed it. After an error, the log directory is offline.
+func (j *journaledSegment) syncFlushLocked() error {
+	if err := j.dir.Err(); err != nil { // A sync must not be repeated after it has failed.
+		return err
+	}
+	j.log.mu.Lock()
+	op := flushOp{log: j.log, logPath: j.log.path}
+	j.log.mu.Unlock()
+	if err := op.syncLogFile(j.segment); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return op.handleError(&syncError{err})
+	}
+	return nil
+}
+
+// newJournal returns the journal of a log directory.
+func newJournal(d *logDir) *journal.Journal {
+	return journal.New(journal.Options{
+		FS: d.env.fs, Dir: d.path, Logger: d.env.opt.Logger, MaxHalfSize: d.limitJournalHalf, Sync: d.syncJournaled,
+		WriteRound: d.writeJournalRound, OnFailure: d.markOffline,
+	})
+}
+
+// writeJournalRound implements journal.Options.WriteRound.
+func (d *logDir) writeJournalRound(f vfs.File, blocks []byte, position int64) (err error) {
+	began := time.Now()
+	d.health.trackAwaitedFlush(func() { err = vfs.WriteDurably(f, blocks, position) })
+	d.health.activity.Syncs.Add(1)
+	d.recordFlush(time.Since(began))
+	return err
+}
+
+// EnableJournal lets the log directories create their journals. The caller must have ensured that no version that would ignore a
+// journal can open them. Until then, all appends are flushed in place.
+func (d *Dirs) EnableJournal() { d.env.isJournalEnabled.Store(d.opt.MaxJournalBytes > 0) }
+
+// limitJournalHalf implements journal.Options.MaxHalfSize. The journal takes at most 1/64 of the disk, and an eighth of what is free
+// above the reserve.
+func (d *logDir) limitJournalHalf() int64 {
+	opt := d.env.opt
+	total, free, err := d.env.fs.Usage(d.path)
+	if err != nil || d.full.Load() {
+		return 0
+	}
+	if opt.Capacity > 0 {
+		total = min(total, opt.Capacity)
+	}
+	room := min(total/64, (free-opt.Reserve(total))/8) / 2
+	if room < min(journal.InitialHalfSize, opt.MaxJournalBytes/2) {
+		return 0
+	}
+	return min(room, opt.MaxJournalBytes/2)
+}
+
+// pendingSync is a segment that must be synced up to a size before the journal can drop its entries.
+type pendingSync struct {
+	*journaledSegment
+	size int64
+}
+
+// syncJournaled implements journal.Options.Sync.
+func (d *logDir) syncJournaled(files []*journal.File) error {
+	pending := make([]pendingSync, len(files))
+	for i, f := range files {
+		j := f.Owner.(*journaledSegment)
+		j.log.mu.Lock()
+		pending[i] = pendingSync{j, j.segment.size}
+		j.log.mu.Unlock()
+	}
+	if pending = slices.DeleteFunc(pending, pendingSync.isDone); len(pending) >= d.env.opt.SyncAllFrom {
+		d.syncTogether(pending)
+	}
+	// Waiting for a log's flushMu could deadlock, because its holder may be waiting for space in the journal. That holder has synced
+	// its segment.
+	for delay := time.Millisecond; len(pending) > 0 && d.Err() == nil; delay = min(2*delay, flushRetryDelay) {
+		busy := make([]bool, len(pending))
+		runParallel(maxBackgroundFlushes, len(pending), func(i int) { busy[i] = !pending[i].trySync() })
+		var remaining []pendingSync
+		for i, p := range pending {
+			if busy[i] {
+				remaining = append(remaining, p)
+			}
+		}
+		if pending = remaining; len(pending) > 0 {
+			time.Sleep(delay)
+		}
+	}
+	return d.Err()
+}
+
+// isDone reports whether the segment has been synced, or has left the journal.
+func (p pendingSync) isDone() bool {
+	p.log.mu.Lock()
+	defer p.log.mu.Unlock()
+	return p.segment.journaled != p.journaledSegment || p.segment.syncedSize >= p.size
+}
+
+// trySync syncs the segment if that is necessary. It returns false if another operation holds the log's flushMu.
+func (p pendingSync) trySync() bool {
+	if !p.log.flushMu.TryLock() {
+		return p.isDone()
+	}
+	defer p.log.flushMu.Unlock()
+	if !p.isDone() {
+		_ = p.syncFlushLocked() // The caller finds the directory offline.
+	}
+	return true
+}
+
+// syncTogether tries to sync many segments with one sync of the file system.
+func (d *logDir) syncTogether(pending []pendingSync) {
+	if !d.trySyncAll() {
+		return
+	}
+	for _, p := range pending {
+		if p.log.isOnDeviceOf(d) {
+			p.log.mu.Lock()
+			if p.segment.journaled == p.journaledSegment {
+				p.segment.syncedSize = max(p.segment.syncedSize, p.size)
+			}
+			p.log.mu.Unlock()
+		}
+	}
+}
