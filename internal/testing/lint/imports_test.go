@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,10 +14,12 @@ import (
 // their directory, and all others by their import path.
 type importGraph map[string][]string
 
-// A layer is a row of the package table in ARCHITECTURE.md.
+const layersFile = "internal/testing/lint/layers.txt"
+
+// A layer is a row of layersFile.
 type layer struct {
 	dir  string
-	pure bool // described as "without I/O"
+	pure bool // it performs no I/O
 }
 
 var (
@@ -70,27 +71,23 @@ func TestCheckImportsFindsViolations(t *testing.T) {
 	}
 }
 
-// readLayers returns the rows of the package table, lowest layer first.
+// readLayers returns the rows of layersFile, lowest layer first.
 func readLayers(t *testing.T) []layer {
 	t.Helper()
-	page, err := os.ReadFile("ARCHITECTURE.md")
+	text, err := os.ReadFile(layersFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Packages\n")
-	section, _, _ = strings.Cut(section, "\n## ")
 	var layers []layer
-	for _, row := range regexp.MustCompile("(?m)^\\| `(.+?)` \\| (.+?) \\|").FindAllStringSubmatch(section, -1) {
-		dir := row[1]
-		if dir != "cmd/jocko" && dir != "jockotest" {
-			dir = "internal/" + dir
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" {
+			layers = append(layers, layer{dir: words[0], pure: slices.Contains(words, "pure")})
 		}
-		layers = append(layers, layer{dir: dir, pure: strings.Contains(row[2], "without I/O")})
 	}
 	return layers
 }
 
-// checkImports returns the violations of the rules in the Packages section of ARCHITECTURE.md.
+// checkImports returns the violations of the rules in the Layers section of ARCHITECTURE.md.
 func checkImports(graph importGraph, layers []layer) []string {
 	problems := checkLayerOrder(graph, layers)
 	ban := func(dir, rule string, banned func(string) bool) {
@@ -124,21 +121,21 @@ func checkLayerOrder(graph importGraph, layers []layer) (problems []string) {
 	for i, l := range layers {
 		rank[l.dir] = i
 		if _, exists := graph[l.dir]; !exists {
-			problems = append(problems, fmt.Sprintf("ARCHITECTURE.md lists %s, which does not exist", l.dir))
+			problems = append(problems, fmt.Sprintf("%s lists %s, which does not exist", layersFile, l.dir))
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(graph)) {
 		own, listed := rank[dir]
 		if !listed {
 			if needsRow(dir) {
-				problems = append(problems, fmt.Sprintf("%s has no row in the package table of ARCHITECTURE.md", dir))
+				problems = append(problems, fmt.Sprintf("%s has no row in %s", dir, layersFile))
 			}
 			continue
 		}
 		for _, imported := range graph[dir] {
 			if rank[imported] > own {
 				problems = append(problems,
-					fmt.Sprintf("%s imports %s, which is listed below it in ARCHITECTURE.md", dir, imported))
+					fmt.Sprintf("%s imports %s, which is listed below it in %s", dir, imported, layersFile))
 			}
 		}
 	}
