@@ -17,12 +17,9 @@ import (
 // its certificate first. The server therefore presents a self-signed placeholder for the same key. Once the client has
 // authenticated, it sends the real certificate as the first application data: a 16-bit length and the DER encoding
 // (decision 0059).
-const (
-	// disclosureProtocol is offered in ALPN by clients that expect this. It is never selected.
-	disclosureProtocol = "jocko-late-certificate/1"
-	// placeholderIssuer identifies a placeholder. Nodes compare the text, so it cannot change.
-	placeholderIssuer = "a newer jocko version; expected once during an upgrade"
-)
+
+// placeholderIssuer identifies a placeholder. Nodes compare the text, so it cannot change.
+const placeholderIssuer = "a newer jocko version; expected once during an upgrade"
 
 func (p *Transport) concealsCertificate() bool { return p.opt.Credentials.placeholder() != nil }
 

@@ -54,6 +54,7 @@ func TestUnauthenticatedPeerHasNothingToGuessAgainst(t *testing.T) {
 			t.Fatal("the nodes cannot call each other")
 		}
 		for _, protocol := range []string{"jocko-call/1", "jocko-raft/1"} {
+			// Version 1.0 offers the second name too.
 			for _, offered := range [][]string{{protocol}, {protocol}, {protocol, "jocko-late-certificate/1"}} {
 				if confirmed, received := canGuess(t, tn, ip(2), "wrong", offered...); confirmed || received > 0 {
 					t.Errorf("with %v: guess confirmed: %v; %d further bytes", offered, confirmed, received)

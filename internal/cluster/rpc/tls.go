@@ -70,7 +70,7 @@ func (p *Transport) verifyPeer(chain []*x509.Certificate) error {
 func (p *Transport) clientConfig(protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		NextProtos:         append(slices.Clip(protocols), disclosureProtocol),
+		NextProtos:         protocols,
 		InsecureSkipVerify: true, // connect calls admitServer
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return p.opt.Credentials.certificate()
