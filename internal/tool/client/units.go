@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/redact"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -105,11 +106,7 @@ func ParseBytes(s string) (int64, error) {
 	return int64(math.Round(n)), nil
 }
 
-var (
-	dayAge      = regexp.MustCompile(`^([0-9]+)d(.*)$`)
-	isoDuration = regexp.MustCompile(`(?i)^P(?:([-+]?[0-9]+)D)?(T(?:([-+]?[0-9]+)H)?` +
-		`(?:([-+]?[0-9]+)M)?(?:([-+]?[0-9]+(?:\.[0-9]{0,9})?)S)?)?$`)
-)
+var dayAge = regexp.MustCompile(`^([0-9]+)d(.*)$`)
 
 // ParseAge parses a Go duration with an optional days prefix, or Java's PnDTnHnMn.nS. It rejects durations above 31
 // years.
@@ -125,17 +122,11 @@ func ParseAge(s string) (time.Duration, bool) {
 	if d, err := time.ParseDuration(rest); err == nil && !strings.HasPrefix(rest, "-") {
 		return secondsToDuration(days*24*60*60 + d.Seconds())
 	}
-	m := isoDuration.FindStringSubmatch(s)
-	if m == nil || m[1]+m[3]+m[4]+m[5] == "" || strings.EqualFold(m[2], "T") {
+	seconds, ok := timing.ParseISODuration(s)
+	if !ok || s[0] == '-' || s[0] == '+' { // a sign before an age is for the caller to interpret
 		return 0, false
 	}
-	var sum float64
-	for i, unit := range map[int]float64{1: 24 * 60 * 60, 3: 60 * 60, 4: 60, 5: 1} {
-		if n, err := strconv.ParseFloat(m[i], 64); err == nil {
-			sum += n * unit
-		}
-	}
-	return secondsToDuration(sum)
+	return secondsToDuration(seconds)
 }
 
 // secondsToDuration converts n seconds and reports whether the result is within 31 years, well below the 292 years
