@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -25,7 +26,7 @@ const (
 
 // connectionLimits holds what applying the limits on client connections needs besides the configs.
 type connectionLimits struct {
-	unresolved chan struct{} // capacity 1; signaled when an override has a name without addresses
+	unresolved timing.Signal // signaled when an override has a name without addresses
 
 	mu        sync.Mutex              // also serializes applyConnectionLimits
 	addresses map[string][]netip.Addr // of the names in the overrides
@@ -86,10 +87,7 @@ func (c *connectionLimits) resolveOverridesLocked(cfg config.Lookup) map[netip.A
 		if address, err := netip.ParseAddr(host); err == nil {
 			overrides[address.Unmap().WithZone("")] = toAdmissionLimit(limit)
 		} else if c.addresses[host] == nil {
-			select {
-			case c.unresolved <- struct{}{}:
-			default:
-			}
+			c.unresolved.Notify()
 		}
 	}
 	return overrides

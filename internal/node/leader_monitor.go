@@ -28,10 +28,7 @@ func (p *peers) suspect(id metadata.BrokerID) {
 }
 
 func (p *peers) requestLeaderProbe() {
-	select {
-	case p.probeRequests <- struct{}{}:
-	default:
-	}
+	p.probeRequests.Notify()
 }
 
 // watchLeader probes the metadata log's leader on request, and triggers an immediate election if its process is

@@ -81,7 +81,7 @@ type Node struct {
 	incarnation      protocol.UUID      // identifies this run; zero before stampDirs
 	epoch            int64              // broker epoch of this run; 0 before registration
 	replicas         *replica.Replicas
-	reconfigured     chan struct{} // signaled when the dynamic configs have changed
+	reconfigured     timing.Signal // signaled when the dynamic configs have changed
 	repairs          *repair.Repairer
 	replicating      *replication.Replication // nil on a standalone node
 	groups           *group.Coordinator
@@ -126,11 +126,11 @@ type Node struct {
 func New(static config.Map, env Env) (*Node, error) {
 	n := &Node{
 		static: config.NewBroker(static), env: env.withDefaults(),
-		registered: make(chan struct{}), ready: make(chan struct{}), reconfigured: make(chan struct{}, 1),
+		registered: make(chan struct{}), ready: make(chan struct{}), reconfigured: timing.NewSignal(),
 		store: metadata.NewStore(), properties: static, role: config.RoleOf(static),
 	}
 	n.random = newRandom(n.env.Rand)
-	n.connections.unresolved = make(chan struct{}, 1)
+	n.connections.unresolved = timing.NewSignal()
 	n.connections.addresses = make(map[string][]netip.Addr)
 	n.setNotReady("broker is starting: checking directories")
 	var err error
@@ -145,7 +145,7 @@ func New(static config.Map, env Env) (*Node, error) {
 	}
 	conf, err := config.ParseCluster(n.static, n.endpoints)
 	if conf != nil {
-		n.peers = &peers{n: n, conf: conf, probeRequests: make(chan struct{}, 1)}
+		n.peers = &peers{n: n, conf: conf, probeRequests: timing.NewSignal()}
 	}
 	return n, err
 }
@@ -293,10 +293,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	n.dirs.SetScrub(commitlog.ScrubOptions{
 		Interval: config.LogScrubIntervalMs.In(cfg), BytesPerSecond: config.LogScrubBytesPerSecond.In(cfg),
 	})
-	select {
-	case n.reconfigured <- struct{}{}:
-	default:
-	}
+	n.reconfigured.Notify()
 	n.dirs.SetProducerExpiry(config.ProducerIDExpirationMs.In(cfg))
 	n.applyConnectionLimits()
 	n.certs.notify()

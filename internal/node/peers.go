@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/membership"
@@ -43,7 +44,7 @@ type peers struct {
 	serf            *serf.Serf
 	member          *membership.Membership
 
-	probeRequests chan struct{} // signaled when the metadata log's leader may be dead
+	probeRequests timing.Signal // signaled when the metadata log's leader may be dead
 	stopTransport func() error  // nil before runTransport
 	session       atomic.Pointer[controller.Session]
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -23,7 +24,7 @@ const adminListener = "ADMIN"
 type listenerCerts struct {
 	byName  map[string]*certs.Server // of the Kafka listeners that use TLS
 	admin   *certs.Server            // nil unless admin.ssl.enable is set
-	changed chan struct{}            // capacity 1: the dynamic configs changed
+	changed timing.Signal            // the dynamic configs changed
 
 	reloading sync.Mutex // held from selecting a configuration until it is loaded
 	dynamic   bool       // the dynamic configs apply; guarded by reloading
@@ -71,7 +72,7 @@ func (n *Node) loadCertificates(comps *components) (err error) {
 	if len(c.byName) == 0 && c.admin == nil {
 		return nil
 	}
-	c.changed = make(chan struct{}, 1)
+	c.changed = timing.NewSignal()
 	comps.add("certificates", poll(c.changed, n.reloadCertificates), nil)
 	n.metrics.Collect(c.collect)
 	return nil
@@ -137,10 +138,7 @@ func (n *Node) loadDynamicCertificates(img *metadata.Image) error {
 
 // notify starts a reload without blocking, so that applying metadata never waits for a file.
 func (c *listenerCerts) notify() {
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	c.changed.Notify()
 }
 
 // check validates a change of this broker's dynamic configs, reading the files that it names.

@@ -28,9 +28,10 @@ func (s Signal) Wait(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// Sleep returns after d, or when ctx ends.
-func Sleep(ctx context.Context, d time.Duration) {
+// Sleep returns after d, or when ctx ends. It returns false if ctx has ended.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	if d > 0 {
 		Signal(nil).Wait(ctx, d)
 	}
+	return ctx.Err() == nil
 }

@@ -1,5 +1,5 @@
-// Package timing computes retry backoffs, extends deadlines on progress, and aligns periodic timers so that an idle node
-// wakes up less often.
+// Package timing sleeps and signals, computes retry backoffs, parses ISO durations, extends deadlines on progress, and aligns
+// periodic timers so that an idle node wakes up less often.
 // Wakeups dominate an idle node's CPU time, and one wakeup can serve several goroutines.
 package timing
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -27,8 +28,8 @@ type activeController struct {
 
 	ready     chan struct{} // closed when the image includes all commits of earlier terms
 	sessions  *sessions
-	checkNow  chan struct{}              // wakes the monitor immediately
-	checkSoon chan struct{}              // wakes the monitor within minCheckInterval
+	checkNow  timing.Signal              // wakes the monitor immediately
+	checkSoon timing.Signal              // wakes the monitor within minCheckInterval
 	disks     atomic.Pointer[diskStates] // reported in heartbeats; nil before the first
 	balancer  *balancer
 }
@@ -63,7 +64,7 @@ func newActiveController(c *Controller, raftTerm uint64) *activeController {
 		c: c, raftTerm: raftTerm, resigned: make(chan struct{}),
 		queue: make(chan *operation, maxQueued), priority: make(chan *operation, maxQueued),
 		ready: make(chan struct{}), sessions: newSessions(c.Session + confirmationTTL),
-		checkNow: make(chan struct{}, 1), checkSoon: make(chan struct{}, 1),
+		checkNow: timing.NewSignal(), checkSoon: timing.NewSignal(),
 	}
 	t.balancer = newBalancer(t)
 	return t

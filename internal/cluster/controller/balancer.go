@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -32,7 +33,7 @@ const (
 // failover is in the metadata: the intents and the reassignments in progress. See decision 0035.
 type balancer struct {
 	t         *activeController
-	changed   chan struct{}             // signals a change of the image or of the brokers' disk state
+	changed   timing.Signal             // signals a change of the image or of the brokers' disk state
 	stats     atomic.Pointer[MoveStats] // of the last round, or nil
 	lock      chan struct{}             // held for a round or a request; guards the fields below
 	queryLock chan struct{}             // limits the rate of queries; acquired before lock
@@ -87,7 +88,7 @@ func countMoves(plan *balance.Plan, running []balance.Move) *MoveStats {
 
 func newBalancer(t *activeController) *balancer {
 	return &balancer{
-		t: t, changed: make(chan struct{}, 1), lock: make(chan struct{}, 1), queryLock: make(chan struct{}, 1),
+		t: t, changed: timing.NewSignal(), lock: make(chan struct{}, 1), queryLock: make(chan struct{}, 1),
 		downSince: make(map[metadata.BrokerID]time.Time),
 	}
 }

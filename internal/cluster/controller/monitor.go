@@ -100,19 +100,12 @@ func (t *activeController) suspect(id metadata.BrokerID) {
 	}
 }
 
-func (t *activeController) triggerCheck() { signal(t.checkNow) }
+func (t *activeController) triggerCheck() { t.checkNow.Notify() }
 
 // scheduleCheck notifies the monitor and the balancer that the image or the brokers' disk state changed.
 func (t *activeController) scheduleCheck() {
-	signal(t.checkSoon)
-	signal(t.balancer.changed)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // a signal is already pending
-	}
+	t.checkSoon.Notify()
+	t.balancer.changed.Notify()
 }
 
 func (t *activeController) probe(ctx context.Context, b *metadata.Broker) {

@@ -53,7 +53,7 @@ type Session struct {
 	// isOvertaken is set while SessionOptions.OnOvertaken applies.
 	isOvertaken atomic.Bool
 
-	sendNow          chan struct{} // signals that a heartbeat is due immediately
+	sendNow          timing.Signal // signals that a heartbeat is due immediately
 	shuttingDown     atomic.Bool   // controlled shutdown was requested
 	once             sync.Once     // closes unfenced
 	unfenced         chan struct{} // closed when the broker is first unfenced
@@ -78,7 +78,7 @@ const (
 // NewSession returns a Session. Call Run to start it.
 func NewSession(o SessionOptions) *Session {
 	return &Session{
-		SessionOptions: o, granted: o.Timeout, base: time.Now(), sendNow: make(chan struct{}, 1),
+		SessionOptions: o, granted: o.Timeout, base: time.Now(), sendNow: timing.NewSignal(),
 		unfenced: make(chan struct{}), shutdownApproved: make(chan struct{}),
 	}
 }
@@ -118,10 +118,7 @@ func (s *Session) WaitUnfenced(ctx context.Context) error {
 
 // SendHeartbeatNow makes Run send the next heartbeat without delay. It does not block.
 func (s *Session) SendHeartbeatNow() {
-	select {
-	case s.sendNow <- struct{}{}:
-	default:
-	}
+	s.sendNow.Notify()
 }
 
 // ControlledShutdown requests that the controller move this broker's leaderships to other ISR members. It waits

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
@@ -106,7 +107,7 @@ type Membership struct {
 	Options
 	// The fields owned by Join pass to KeepJoined once it has returned.
 	promises       promises
-	changed        chan struct{} // capacity 1: gossip or the metadata changed
+	changed        timing.Signal // gossip or the metadata changed
 	joined         JoinResult    // set by Join, read by Run
 	joinRejection  string        // why the last join attempt was rejected; owned by Join
 	bootstrapError string        // why the last bootstrap attempt failed; owned by Join
@@ -130,7 +131,7 @@ type Membership struct {
 // New returns a Membership and loads any bootstrap promise from an earlier run. It fails if the promise's file cannot
 // be read or parsed, or if this node's own promise cannot be removed.
 func New(o Options) (*Membership, error) {
-	m := &Membership{Options: o, changed: make(chan struct{}, 1), converged: make(chan metadata.Quorum)}
+	m := &Membership{Options: o, changed: timing.NewSignal(), converged: make(chan metadata.Quorum)}
 	if err := m.promises.load(o.FS, o.Dir, o.Self.Directory); err != nil {
 		return nil, err
 	}
@@ -150,10 +151,7 @@ func (m *Membership) Register(h rpc.Handlers) {
 
 // Wake triggers an early check because gossip or the metadata changed. It does not block.
 func (m *Membership) Wake() {
-	select {
-	case m.changed <- struct{}{}:
-	default:
-	}
+	m.changed.Notify()
 }
 
 // wait sleeps for d, or until Wake is called or ctx is done.

@@ -117,10 +117,7 @@ func (n *Node) ReportDead(directory protocol.UUID) {
 		return
 	}
 	inst.lost.Store(&deadLeader{leader, term, time.Now()})
-	select {
-	case inst.tickNow <- struct{}{}:
-	default:
-	}
+	inst.tickNow.Notify()
 }
 
 func isVoter(servers []hraft.Server, id hraft.ServerID) bool {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	hraft "github.com/hashicorp/raft"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 // instance is one run of Raft on one opened storage.
@@ -22,7 +24,7 @@ type instance struct {
 	startedAt  time.Time
 	wasLeader  bool                       // this server may have been the leader when it last stopped
 	lost       atomic.Pointer[deadLeader] // the last leader found dead, or nil
-	tickNow    chan struct{}              // signals that Node.tick is due immediately
+	tickNow    timing.Signal              // signals that Node.tick is due immediately
 	inFlight   atomic.Int64               // onInstance calls that Raft has not completed
 	completed  signal                     // fires when one completes
 }
@@ -55,7 +57,7 @@ func (n *Node) startInstance(s *storage) (_ *instance, err error) {
 	// Raft blocks when the leadership channel is full, so buffer the changes that occur during a callback.
 	i := &instance{
 		id: n.id, storage: s, standalone: n.opt.Transport == nil, leadership: make(chan bool, 64),
-		startedAt: time.Now(), tickNow: make(chan struct{}, 1),
+		startedAt: time.Now(), tickNow: timing.NewSignal(),
 	}
 	defer func() {
 		if err != nil {

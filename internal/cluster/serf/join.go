@@ -62,10 +62,7 @@ func (s *Serf) ContactSeeds() <-chan struct{} {
 	if s.requested == nil {
 		s.requested = make(chan struct{})
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 	return s.requested
 }
 

@@ -23,6 +23,7 @@ import (
 	hserf "github.com/hashicorp/serf/serf"
 
 	"github.com/travisjeffery/jocko/internal/base/admission"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -67,7 +68,7 @@ type Serf struct {
 	keyring *memberlist.Keyring // nil if gossip is unencrypted
 	addr    string              // cached: memberlist's LocalNode is not safe to read while tags change
 	events  chan hserf.Event
-	wake    chan struct{} // capacity 1: starts the next join round early
+	wake    timing.Signal // starts the next join round early
 
 	mu        sync.Mutex
 	self      Node
@@ -124,7 +125,7 @@ func CloseUnused(t memberlist.Transport) error {
 // gossip library rejects the configuration, for example because there is no address to advertise. It then shuts down
 // Options.Transport and Options.Streams.
 func Start(o Options) (*Serf, error) {
-	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256), wake: make(chan struct{}, 1)}
+	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256), wake: timing.NewSignal()}
 	c := hserf.DefaultConfig()
 	c.NodeName = o.Self.Directory.String()
 	c.Tags = o.Self.tags()

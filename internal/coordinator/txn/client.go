@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/coordinator"
@@ -43,7 +44,7 @@ func (c *Client) AddPartitions(ctx context.Context, id string, p Producer, parti
 			return err
 		}
 		if attempt > 0 {
-			sleep(ctx, markerBackoff.Min)
+			timing.Sleep(ctx, markerBackoff.Min)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -168,17 +169,7 @@ func (c *Coordinator) abortTimedOut(ctx context.Context, sh *coordinator.Shard,
 			return
 		}
 		if err != nil { // including NOT_COORDINATOR, which may be transient
-			sleep(ctx, abortRetryBackoff)
+			timing.Sleep(ctx, abortRetryBackoff)
 		}
-	}
-}
-
-// sleep waits for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

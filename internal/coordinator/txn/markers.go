@@ -79,7 +79,7 @@ func (m *StateMachine) writeMarkers(markers Markers) bool {
 		}
 		markers.Partitions = remaining
 		if len(remaining) > 0 {
-			sleep(m.ctx, backoff)
+			timing.Sleep(m.ctx, backoff)
 			backoff = markerBackoff.Next(backoff)
 		}
 	}
@@ -96,7 +96,7 @@ func (m *StateMachine) complete(id string, p Producer) {
 		if err == nil { // retry even NOT_COORDINATOR: a briefly fenced broker keeps its log
 			return
 		}
-		sleep(m.ctx, markerBackoff.Max)
+		timing.Sleep(m.ctx, markerBackoff.Max)
 	}
 }
 

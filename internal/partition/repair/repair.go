@@ -34,7 +34,7 @@ type Options struct {
 type Repairer struct {
 	Options
 
-	retiredWake chan struct{} // signaled when retired is not empty
+	retiredWake timing.Signal // signaled when retired is not empty
 	retiring    chan struct{} // semaphore for comparing a retired log
 
 	mu      sync.Mutex
@@ -46,7 +46,7 @@ type Repairer struct {
 // worker repairs one log until it is intact.
 type worker struct {
 	log    *commitlog.Log
-	wake   chan struct{} // signaled on new evidence
+	wake   timing.Signal // signaled on new evidence
 	status Status        // guarded by Repairer.mu
 }
 
@@ -74,7 +74,7 @@ var retryBackoff = timing.Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Sec
 func New(o Options) *Repairer {
 	return &Repairer{
 		Options: o, workers: make(map[*commitlog.Log]*worker), slots: make(map[*commitlog.DirHealth]chan struct{}),
-		retiredWake: make(chan struct{}, 1), retiring: make(chan struct{}, 1),
+		retiredWake: timing.NewSignal(), retiring: make(chan struct{}, 1),
 	}
 }
 
@@ -104,23 +104,15 @@ func (r *Repairer) Run(ctx context.Context) error {
 	}
 }
 
-// signal does a non-blocking send on a channel of capacity 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // addWorker returns a new worker for l. If there is one already, it wakes that one and returns nil.
 func (r *Repairer) addWorker(l *commitlog.Log) *worker {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w := r.workers[l]; w != nil {
-		signal(w.wake)
+		w.wake.Notify()
 		return nil
 	}
-	w := &worker{log: l, wake: make(chan struct{}, 1)}
+	w := &worker{log: l, wake: timing.NewSignal()}
 	r.workers[l] = w
 	return w
 }

@@ -24,7 +24,7 @@ func (r *Repairer) Retire(l *commitlog.Log) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.retired = append(r.retired, l)
-	signal(r.retiredWake)
+	r.retiredWake.Notify()
 }
 
 func (r *Repairer) takeRetired() []*commitlog.Log {

@@ -30,7 +30,7 @@ const (
 // that a stalled disk does not delay those of others. It has at most one request in flight.
 type proposer struct {
 	dir  *commitlog.DirHealth
-	wake chan struct{} // signaled when partitions is not empty
+	wake timing.Signal // signaled when partitions is not empty
 
 	mu         sync.Mutex
 	partitions map[*replica.Partition]bool
@@ -44,7 +44,7 @@ func (p *proposer) enqueue(partition *replica.Partition) {
 	}
 	p.partitions[partition] = true
 	p.mu.Unlock()
-	signal(p.wake)
+	p.wake.Notify()
 }
 
 func (p *proposer) drain() map[*replica.Partition]bool {

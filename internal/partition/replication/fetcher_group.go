@@ -38,7 +38,7 @@ func chooseFetcherCount(configured, brokers int, limits *Limits) int {
 // each leader pauses for about a round trip while the partitions move to the new fetchers.
 func (r *Replication) SetFetcherCount(configured int) {
 	r.configuredFetchers.Store(int64(configured))
-	signal(r.roleChanges.wake)
+	r.roleChanges.wake.Notify()
 }
 
 // assignFetchers assigns each followed partition to a fetcher for its leader, and keeps the number of fetchers
@@ -154,7 +154,7 @@ func (g *fetcherGroup) findFetcher(p *replica.Partition) *fetcher {
 // is examined, because the leader may have been upgraded or rolled back since the previous one.
 func (g *fetcherGroup) recordCapability(supportsFetchers bool) {
 	if g.hasOneSession.CompareAndSwap(supportsFetchers, !supportsFetchers) {
-		signal(g.roleChanges.wake)
+		g.roleChanges.wake.Notify()
 	}
 }
 

@@ -104,7 +104,7 @@ type Counters struct {
 // New returns a Replication. It rejects fetches until Run is called.
 func New(o Options) *Replication {
 	return &Replication{
-		Options: o, roleChanges: roleChanges{wake: make(chan struct{}, 1)}, catchUpJob: o.Pacer.NewJob(),
+		Options: o, roleChanges: roleChanges{wake: timing.NewSignal()}, catchUpJob: o.Pacer.NewJob(),
 	}
 }
 
@@ -127,7 +127,7 @@ func (r *Replication) Run(ctx context.Context, replicas *replica.Replicas) error
 	defer tasks.Wait()
 	r.proposers = make(map[*commitlog.DirHealth]*proposer)
 	for _, dir := range replicas.Dirs() {
-		p := &proposer{dir: dir, wake: make(chan struct{}, 1)}
+		p := &proposer{dir: dir, wake: timing.NewSignal()}
 		r.proposers[dir] = p
 		tasks.Go(func() { r.runProposer(ctx, replicas, p) })
 	}
@@ -155,7 +155,7 @@ func (r *Replication) probe(ctx context.Context, replicas *replica.Replicas) {
 
 // roleChanges queues the partitions whose role or epoch has changed.
 type roleChanges struct {
-	wake chan struct{} // signaled when partitions is not empty, or the number of fetchers may have to change
+	wake timing.Signal // signaled when partitions is not empty, or the number of fetchers may have to change
 
 	mu         sync.Mutex
 	partitions []*replica.Partition
@@ -167,7 +167,7 @@ func (r *Replication) OnRoleChange(p *replica.Partition) {
 	t.mu.Lock()
 	t.partitions = append(t.partitions, p)
 	t.mu.Unlock()
-	signal(t.wake)
+	t.wake.Notify()
 }
 
 func (t *roleChanges) drain() []*replica.Partition {
@@ -176,12 +176,4 @@ func (t *roleChanges) drain() []*replica.Partition {
 	out := t.partitions
 	t.partitions = nil
 	return out
-}
-
-// signal does a non-blocking send on a channel of capacity 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

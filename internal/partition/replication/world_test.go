@@ -41,7 +41,7 @@ type testCluster struct {
 	entries       [][]metadata.Record
 	logGrew       chan struct{} // closed when there is another entry
 	faultImminent chan struct{} // closed when a fault is about to be injected
-	events        chan struct{} // capacity 1; signaled when a call ends or an entry is appended
+	events        timing.Signal // signaled when a call ends or an entry is appended
 	brokers       map[metadata.BrokerID]*broker
 	ended         sync.WaitGroup
 	logger        *slog.Logger
@@ -96,7 +96,7 @@ func newTestCluster(t *testing.T, seed uint64) *testCluster {
 		T: t, rnd: rand.New(rand.NewPCG(seed, 1)), store: metadata.NewStore(),
 		handlers: make(map[protocol.Key]rpc.Handler), logGrew: make(chan struct{}),
 		brokers: make(map[metadata.BrokerID]*broker), logger: slog.New(slog.DiscardHandler),
-		trace: io.Discard, faultImminent: make(chan struct{}), events: make(chan struct{}, 1),
+		trace: io.Discard, faultImminent: make(chan struct{}), events: timing.NewSignal(),
 	}
 	if testing.Verbose() {
 		w.logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -176,7 +176,7 @@ func (w *testCluster) ProposeIn(_ context.Context, _ uint64, records []metadata.
 	w.logGrew = make(chan struct{})
 	w.mu.Unlock()
 	w.store.Publish(next, delta, index)
-	signal(w.events)
+	w.events.Notify()
 	return index, nil
 }
 
@@ -344,7 +344,7 @@ func (b *broker) followMetadata() {
 func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response,
 	error,
 ) {
-	defer signal(b.events)
+	defer b.events.Notify()
 	lose := b.n(100)
 	if b.lossless.Load() {
 		lose = -1

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
@@ -46,7 +47,7 @@ type Options struct {
 type Log struct {
 	out  slog.Handler
 	opt  Options
-	wake chan struct{}
+	wake timing.Signal
 
 	mu        sync.Mutex
 	queue     []slog.Record
@@ -78,7 +79,7 @@ func (r *repeats) line(now time.Time) slog.Record {
 // New returns a Log that writes to out while Run runs.
 func New(out slog.Handler, o Options) *Log {
 	return &Log{
-		out: out, opt: o, wake: make(chan struct{}, 1), queued: make(map[source]int),
+		out: out, opt: o, wake: timing.NewSignal(), queued: make(map[source]int),
 		repeats: make(map[string]*repeats), messages: make(map[string]int), kinds: make(map[kind]int),
 		shares: newShares(max(o.HistoryBytes/historyShares, minShareBytes)),
 	}
@@ -143,7 +144,7 @@ func (l *Log) endWindow(summaryAge time.Duration) {
 	l.shares.prune()
 
 	if now.Sub(l.summaries.since) < summaryAge {
-		l.signal() // starts another window
+		l.wake.Notify() // starts another window
 		return
 	}
 	for _, s := range l.summaries.order {
@@ -172,14 +173,6 @@ func (l *Log) flush() {
 	}
 	if failed > 0 {
 		l.opt.Errors.Error("failed to write audit log", "lines", failed, "error", cause)
-	}
-}
-
-// signal wakes Run.
-func (l *Log) signal() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
 	}
 }
 
@@ -219,7 +212,7 @@ func (l *Log) add(e event) bool {
 	default:
 		l.dropped++
 	}
-	l.signal()
+	l.wake.Notify()
 	return true
 }
 
@@ -235,7 +228,7 @@ func (l *Log) isFloodLocked(e event) bool {
 // summarizeLocked counts n events like r in a summary.
 func (l *Log) summarizeLocked(r slog.Record, from source, n int) {
 	if len(l.summaries.order) == 0 {
-		l.signal()
+		l.wake.Notify()
 	}
 	l.summaries.add(r, from, n, time.Now())
 	l.opt.Summarized.Add(n)

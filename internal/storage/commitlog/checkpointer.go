@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
@@ -63,7 +64,7 @@ const (
 // written soon after they change, the others periodically. Unchanged files are not rewritten.
 type checkpointer struct {
 	dir  *logDir
-	wake chan struct{}
+	wake timing.Signal
 
 	startChanges      atomic.Int64 // number of log start offset changes
 	savedStartChanges atomic.Int64 // number of those changes that are durable
@@ -89,7 +90,7 @@ type writtenCheckpoint struct {
 
 func newCheckpointer(d *logDir) *checkpointer {
 	return &checkpointer{
-		dir: d, wake: make(chan struct{}, 1), purgeMu: newDiskLock(), mu: newDiskLock(),
+		dir: d, wake: timing.NewSignal(), purgeMu: newDiskLock(), mu: newDiskLock(),
 		written: make(map[checkpointKind]writtenCheckpoint), completed: make(map[checkpointKind]int64),
 	}
 }
@@ -100,7 +101,7 @@ func (c *checkpointer) notifyChanged(k checkpointKind) {
 	if k&logStarts != 0 {
 		c.startChanges.Add(1)
 	}
-	signal(c.wake)
+	c.wake.Notify()
 }
 
 // run writes checkpoints until ctx ends. It ignores errors, which ioError has already handled.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/throttle"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -76,7 +77,7 @@ type cleaner struct {
 	dirs     *Dirs
 	throttle throttle.Rate // combined I/O of all threads
 	counters CleanerCounters
-	wake     chan struct{} // ends the backoff of one thread
+	wake     timing.Signal // ends the backoff of one thread
 
 	mu      sync.Mutex
 	opt     CleanerOptions
@@ -106,7 +107,7 @@ func newCleaner(d *Dirs, opt CleanerOptions) *cleaner {
 	opt.setDefaults()
 	c := &cleaner{
 		dirs: d, opt: opt, changed: make(chan struct{}), busy: make(map[*Log]bool),
-		blocked: make(map[*Log]blockedLog), wake: make(chan struct{}, 1),
+		blocked: make(map[*Log]blockedLog), wake: timing.NewSignal(),
 	}
 	c.resetThrottle(opt.MaxBytesPerSecond)
 	return c
@@ -293,8 +294,8 @@ const acquireBackoff = 100 * time.Millisecond
 // acquire waits until l is not being compacted, and keeps it from being compacted until release.
 func (c *cleaner) acquire(ctx context.Context, l *Log) error {
 	for !c.tryAcquire(l) {
-		if err := sleep(ctx, acquireBackoff); err != nil {
-			return err
+		if !timing.Sleep(ctx, acquireBackoff) {
+			return ctx.Err()
 		}
 	}
 	return nil

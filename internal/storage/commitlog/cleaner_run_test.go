@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -279,7 +280,7 @@ func TestCleanerWithConcurrentOperations(t *testing.T) {
 		})
 	}
 	passes := &d.CleanerCounters().Passes
-	passed := make(chan struct{}, 1)
+	passed := timing.NewSignal()
 	var overlapping atomic.Int64 // passes during which something was appended
 	until(func() {
 		end, before := l.End(), passes.Load()
@@ -289,7 +290,7 @@ func TestCleanerWithConcurrentOperations(t *testing.T) {
 		if l.End() > end && passes.Load() > before {
 			overlapping.Add(1)
 		}
-		signal(passed)
+		passed.Notify()
 	})
 	until(func() { readConsistent(t, l) })
 	until(func() {

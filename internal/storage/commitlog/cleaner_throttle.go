@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"context"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/throttle"
@@ -42,16 +41,4 @@ func (j *cleanJob) throttleIO(n int64) error {
 		return j.pace.Yield(j.ctx, delay)
 	}
 	return j.pace.Pause(j.ctx, delay)
-}
-
-// sleep returns early, with an error, when ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

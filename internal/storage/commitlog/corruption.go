@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/storage/commitlog/epochs"
@@ -20,7 +21,7 @@ var errMissingBatches = errors.New("batches are missing")
 
 // corruptLogs collects the logs with new evidence of corruption.
 type corruptLogs struct {
-	found chan struct{} // signaled when logs is not empty
+	found timing.Signal // signaled when logs is not empty
 
 	mu   sync.Mutex
 	logs []*Log
@@ -30,7 +31,7 @@ func (c *corruptLogs) add(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.logs = append(c.logs, l)
-	signal(c.found)
+	c.found.Notify()
 }
 
 // CorruptionFound returns a channel that receives when TakeCorruptLogs has a result.

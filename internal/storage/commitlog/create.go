@@ -225,7 +225,7 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	if kind == dirDeleted {
 		dir.trash.addDir(name, l.estimateDiskBytes(), l.Config().FileDeleteDelay)
 		if dir.full.Load() {
-			signal(l.env.spaceChecks)
+			l.env.spaceChecks.Notify()
 		}
 	} else {
 		dir.quarantined.Store(name, nil)

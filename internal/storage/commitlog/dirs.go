@@ -146,7 +146,7 @@ type Dirs struct {
 	moves       map[TP]*move
 	brokerEpoch int64
 	closed      bool
-	moveWake    chan struct{}
+	moveWake    timing.Signal
 }
 
 // OpenDirs locks the log directories and loads their logs. After an unclean shutdown it validates the data above the
@@ -158,20 +158,20 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 		opt: opt, logs: make(map[TP]*Log), duplicates: make(map[TP][]*Log),
 		linked: make(map[string]string), creating: make(map[TP]bool), moves: make(map[TP]*move),
 		brokerEpoch: -1,
-		moveWake:    make(chan struct{}, 1), metaMu: newDiskLock(),
+		moveWake:    timing.NewSignal(), metaMu: newDiskLock(),
 	}
 	health, activity := make(map[string]*DirHealth), make(map[string]*vfs.Activity)
 	for _, path := range opt.Paths {
-		h := &DirHealth{hasOtherDirs: len(opt.Paths) > 1, flushBegan: make(chan struct{}, 1)}
+		h := &DirHealth{hasOtherDirs: len(opt.Paths) > 1, flushBegan: timing.NewSignal()}
 		health[path] = h
 		activity[path] = &h.activity
 	}
 	fsys = vfs.NewTracked(fsys, activity)
 	d.env = &env{
 		fs: vfs.NewRetrying(fsys, opt.Logger), failFastFS: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
-		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1), health: health,
+		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: timing.NewSignal(), health: health,
 	}
-	d.env.corrupt.found = make(chan struct{}, 1)
+	d.env.corrupt.found = timing.NewSignal()
 	d.SetProducerExpiry(opt.ProducerExpiry)
 	d.scrub.changed = make(chan struct{})
 	d.cleaner = newCleaner(d, opt.Cleaner)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
@@ -50,8 +51,8 @@ const (
 // one fsync covers all earlier appends.
 type flusher struct {
 	dir             *logDir
-	wake            chan struct{} // signals that a queued flush may be able to start
-	deadlineChanged chan struct{} // signals that the first entry of timed has changed
+	wake            timing.Signal // signals that a queued flush may be able to start
+	deadlineChanged timing.Signal // signals that the first entry of timed has changed
 
 	mu     *sync.Mutex // shared by all directories, because logs move between them
 	queues [flushPriorities]flushQueue
@@ -78,8 +79,8 @@ func newFlusher(d *logDir) *flusher {
 		awaited = min(awaited, max(opt.MaxFlushes/len(opt.Paths)-maxBackgroundFlushes, maxBackgroundFlushes))
 	}
 	return &flusher{
-		dir: d, mu: &d.env.flusherMu, wake: make(chan struct{}, 1),
-		deadlineChanged: make(chan struct{}, 1),
+		dir: d, mu: &d.env.flusherMu, wake: timing.NewSignal(),
+		deadlineChanged: timing.NewSignal(),
 		queues: [flushPriorities]flushQueue{
 			backgroundFlush: {maxRunning: maxBackgroundFlushes},
 			awaitedFlush:    {maxRunning: awaited},
@@ -97,7 +98,7 @@ func (f *flusher) enqueue(l *Log, kind flushKind, priority flushPriority) {
 	queue, requests := &f.queues[priority], &l.flushRequests[priority]
 	if requests.pending == 0 && !requests.isRunning {
 		queue.waiting = append(queue.waiting, l)
-		signal(f.wake)
+		f.wake.Notify()
 	}
 	requests.pending |= kind
 }
@@ -112,14 +113,7 @@ func (f *flusher) requestAfter(l *Log, age time.Duration) {
 	l.timed = true
 	heap.Push(&f.timed, deadline{time.Now().Add(age), l})
 	if f.timed[0].log == l {
-		signal(f.deadlineChanged)
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		f.deadlineChanged.Notify()
 	}
 }
 
@@ -152,7 +146,7 @@ func (f *flusher) done(l *Log, priority flushPriority) {
 		queue.waiting = append(queue.waiting, l)
 	}
 	if len(queue.waiting) > 0 {
-		signal(f.wake)
+		f.wake.Notify()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 )
 
@@ -43,7 +44,7 @@ type DirHealth struct {
 	lastDescriptorShortage atomic.Pointer[time.Time]
 
 	awaitedFlushes vfs.InFlight
-	flushBegan     chan struct{} // signals that an awaited flush has begun
+	flushBegan     timing.Signal // signals that an awaited flush has begun
 	hasSlowFlushes atomic.Bool
 	backlog        atomic.Int64 // bytes written to segments since the last quick sync, which the disk may still be working off
 	commitWaits    [waitingRoles]commitWaitHistory

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/throttle"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -130,7 +131,7 @@ type env struct {
 	lastConfig       atomic.Pointer[LogConfig] // see internConfig
 
 	corrupt     corruptLogs
-	spaceChecks chan struct{}         // see Dirs.SpaceChecks
+	spaceChecks timing.Signal         // see Dirs.SpaceChecks
 	health      map[string]*DirHealth // by path of the log directory
 }
 

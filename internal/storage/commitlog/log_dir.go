@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/storage/commitlog/journal"
@@ -90,7 +91,7 @@ func newLogDir(e *env, path string) *logDir {
 	d.recoveredSync.mu = newDiskLock()
 	d.checkpointer = newCheckpointer(d)
 	d.space.copyBudget.Store(math.MaxInt64)
-	d.trash.wake = make(chan struct{}, 1)
+	d.trash.wake = timing.NewSignal()
 	d.trash.groups = make(map[string]*trashGroup)
 	return d
 }

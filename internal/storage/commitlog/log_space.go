@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/storage/retention"
 )
 
@@ -174,13 +175,13 @@ func (s *LogSpace) AdmitFetch(n, leaderBytes int64) error {
 		case c == CatchUpPaused:
 			return errDoesNotFit
 		case c == CatchUpWithinBudget && s.leaderBytes-size > dir.space.copyBudget.Load():
-			signal(l.env.spaceChecks)
+			l.env.spaceChecks.Notify()
 			return errDoesNotFit
 		}
 	}
 	switch {
 	case dir.reclaiming():
-		signal(l.env.spaceChecks)
+		l.env.spaceChecks.Notify()
 		return ErrReclaiming
 	case dir.space.critical.Load():
 		return dir.checkSpace()
@@ -199,8 +200,8 @@ func (s *LogSpace) AwaitReclaim(ctx context.Context) error {
 		l.mu.Lock()
 		s.writeAttempted = true
 		l.mu.Unlock()
-		signal(l.env.spaceChecks)
-		if sleep(ctx, reclaimPollInterval) != nil {
+		l.env.spaceChecks.Notify()
+		if !timing.Sleep(ctx, reclaimPollInterval) {
 			return ErrReclaiming
 		}
 	}

@@ -97,7 +97,7 @@ func (d *Dirs) Move(l *Log, path string) error {
 	d.mu.Lock()
 	d.moves[l.tp] = m
 	d.mu.Unlock()
-	signal(d.moveWake)
+	d.moveWake.Notify()
 	return nil
 }
 
@@ -131,7 +131,7 @@ func (d *Dirs) replaceMove(l *Log, to *logDir) (done bool, err error) {
 		d.mu.Lock()
 		d.moves[l.tp] = &move{dirs: d, log: l, to: to}
 		d.mu.Unlock()
-		signal(d.moveWake)
+		d.moveWake.Notify()
 	}
 	return true, nil
 }

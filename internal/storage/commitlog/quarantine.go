@@ -103,7 +103,7 @@ func (d *Dirs) RemoveQuarantined(path, name string) error {
 	_ = dir.checkpointer.purgeStale(tp)
 	err := removePartitionDir(d.env.fs, filepath.Join(dir.path, name))
 	dir.quarantined.Store(filepath.Join(dir.path, name), nil) // if some files remain, measure them again
-	signal(d.env.spaceChecks)
+	d.env.spaceChecks.Notify()
 	if err != nil {
 		return protocol.Reject(protocol.ErrKafkaStorageError, err.Error())
 	}

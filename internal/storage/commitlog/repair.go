@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -53,8 +54,8 @@ func (d *Dirs) Repair(ctx context.Context, l *Log, sources []Source) (RepairRepo
 		return checkSpaceToReload(l, failure.free)
 	}
 	for !l.repairing.CompareAndSwap(false, true) {
-		if err := sleep(ctx, acquireBackoff); err != nil {
-			return RepairReport{}, storageError(err)
+		if !timing.Sleep(ctx, acquireBackoff) {
+			return RepairReport{}, storageError(ctx.Err())
 		}
 	}
 	defer l.repairing.Store(false)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/throttle"
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -122,7 +123,7 @@ func (s *scrubber) runPasses(ctx context.Context, earliest time.Time) {
 			elapsed := time.Duration(max(s.dir.env.nowMs()-s.state.Started, 0)) * time.Millisecond
 			wait = max(wait, s.opt.Interval-elapsed)
 		}
-		if sleep(ctx, wait) != nil || s.runPass(ctx) != nil {
+		if !timing.Sleep(ctx, wait) || s.runPass(ctx) != nil {
 			return
 		}
 		earliest = time.Now().Add(min(s.opt.Interval, time.Second))

@@ -3,6 +3,8 @@ package commitlog
 import (
 	"context"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 // In durable mode, every in-sync replica's flush delays the producers. So a disk whose flushes are slow must give up its replicas long
@@ -34,7 +36,7 @@ func (h *DirHealth) IsImpaired() bool { return h.Stall() != 0 || h.HasSlowFlushe
 // trackAwaitedFlush runs a flush that clients wait for.
 func (h *DirHealth) trackAwaitedFlush(flush func()) {
 	defer h.awaitedFlushes.Begin().Add(-1)
-	signal(h.flushBegan)
+	h.flushBegan.Notify()
 	flush()
 }
 
@@ -56,7 +58,7 @@ func (d *logDir) watchFlushes(ctx context.Context) {
 		case <-h.flushBegan:
 		}
 		h.awaitedFlushes.Advance()
-		for sleep(ctx, interval) == nil && !h.awaitedFlushes.Advance() {
+		for timing.Sleep(ctx, interval) && !h.awaitedFlushes.Advance() {
 			d.probeUntilRecovered(ctx, interval)
 		}
 	}
@@ -69,7 +71,7 @@ func (d *logDir) probeUntilRecovered(ctx context.Context, interval time.Duration
 		return
 	}
 	for quick := 0; quick < recoveryProbes; {
-		if sleep(ctx, interval) != nil {
+		if !timing.Sleep(ctx, interval) {
 			return
 		}
 		quick++

@@ -115,7 +115,7 @@ func (d *Dirs) SetPolicy(path string, p DirPolicy) (atReserve, full bool) {
 		}
 	}
 	if p.CompactUrgently {
-		signal(d.cleaner.wake)
+		d.cleaner.wake.Notify()
 	}
 	return atReserve, full
 }
@@ -190,7 +190,7 @@ func (d *logDir) checkSpace() error {
 	now := time.Now().UnixNano()
 	if last := d.polledAt.Load(); now-last >= int64(spacePollInterval) && d.polledAt.CompareAndSwap(last, now) {
 		d.measureSpace()
-		signal(d.env.spaceChecks)
+		d.env.spaceChecks.Notify()
 	}
 	switch {
 	case !d.full.Load():
@@ -215,7 +215,7 @@ func (d *logDir) recordAppend(n int64) {
 	d.health.backlog.Add(n)
 	if d.space.unmeasured.Add(n) >= d.space.interval.Load() {
 		d.measureSpace()
-		signal(d.env.spaceChecks)
+		d.env.spaceChecks.Notify()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 )
 
@@ -21,7 +22,7 @@ type trash struct {
 	mu     sync.Mutex
 	items  trashHeap
 	groups map[string]*trashGroup // by parent directory
-	wake   chan struct{}
+	wake   timing.Signal
 
 	// bytes estimates the disk space of the items, including one that is being removed. It is 0 only if there are none.
 	bytes  atomic.Int64
@@ -55,7 +56,7 @@ func (t *trash) addDir(name string, bytes int64, delay time.Duration) {
 // setUrgent determines whether items are removed without their grace period.
 func (t *trash) setUrgent(urgent bool) {
 	if was := t.urgent.Swap(urgent); urgent && !was {
-		signal(t.wake)
+		t.wake.Notify()
 	}
 }
 
@@ -74,7 +75,7 @@ func (t *trash) push(i trashItem) {
 	}
 	i.group.items++
 	heap.Push(&t.items, i)
-	signal(t.wake)
+	t.wake.Notify()
 }
 
 // dropUnder drops the pending removals of the entries of dir, which has been renamed.

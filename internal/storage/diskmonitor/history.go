@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/storage/retention"
 )
@@ -22,7 +23,7 @@ const (
 // history records the early deletions made for this broker's disks.
 type history struct {
 	logger *slog.Logger
-	added  chan struct{} // signaled when an entry has unchecked ranges
+	added  timing.Signal // signaled when an entry has unchecked ranges
 
 	mu          sync.Mutex
 	entries     map[historyKey]*historyEntry
@@ -43,7 +44,7 @@ type historyEntry struct {
 
 func newHistory(logger *slog.Logger) *history {
 	return &history{
-		logger: logger, added: make(chan struct{}, 1), entries: make(map[historyKey]*historyEntry),
+		logger: logger, added: timing.NewSignal(), entries: make(map[historyKey]*historyEntry),
 		bytes: make(map[retention.Reason]int64),
 	}
 }
@@ -70,10 +71,7 @@ func (h *history) add(self metadata.BrokerID, dir string, d *deletion, now time.
 	e.unloggedBytes += d.Bytes
 	e.unloggedOffsets += d.NewStart - d.oldStart
 	h.bytes[d.Reason] += d.Bytes
-	select {
-	case h.added <- struct{}{}:
-	default:
-	}
+	h.added.Notify()
 }
 
 // extendRange adds a deletion to the range of its partition. ranges may be nil.

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
@@ -120,14 +121,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.Pass(ctx)
 			unsaved = true
 		}
-		sleep(ctx, minPassInterval)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		timing.Sleep(ctx, minPassInterval)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/storage/commitlog"
@@ -35,7 +36,7 @@ func (m *Monitor) trackUnreadOffsets(ctx context.Context) {
 			}
 		}
 		wg.Wait()
-		sleep(ctx, unreadCheckInterval)
+		timing.Sleep(ctx, unreadCheckInterval)
 	}
 }
 

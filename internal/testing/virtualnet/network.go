@@ -17,6 +17,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 // Network connects hosts.
@@ -247,7 +249,7 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 				return fail(context.Cause(ctx))
 			}
 		}
-		if !sleep(ctx, rtt) {
+		if rtt > 0 && !timing.Sleep(ctx, rtt) {
 			_ = c.Close()
 			return fail(context.Cause(ctx))
 		}
@@ -276,21 +278,6 @@ func (h *Host) connect(host string, port int) (c *conn, rtt time.Duration, chang
 	l.waiting = append(l.waiting, theirs)
 	l.notifyLocked()
 	return ours, n.delay[forward] + n.delay[back], nil, nil
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return true
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // Kill simulates the death of the host's process: its listeners close and its connections are reset. Another process

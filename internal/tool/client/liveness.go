@@ -16,6 +16,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 // kgo waits for a paused broker until the request times out, and retries a dead one for as long. The requestors in this
@@ -82,7 +84,7 @@ func preferResponsiveSeed(ctx context.Context, wire *kgo.Client, seeds []string)
 	responsive := make(chan int, len(seeds))
 	for i, seed := range seeds {
 		go func() {
-			if i > 0 && !sleep(ctx, failoverDelay) || probe(ctx, wire, seed) != nil {
+			if i > 0 && !timing.Sleep(ctx, failoverDelay) || probe(ctx, wire, seed) != nil {
 				responsive <- -1
 				return
 			}
@@ -97,16 +99,6 @@ func preferResponsiveSeed(ctx context.Context, wire *kgo.Client, seeds []string)
 		if i >= 0 {
 			return
 		}
-	}
-}
-
-// sleep waits for d, and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -169,7 +161,7 @@ func (w watchedBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Resp
 		return resp, err
 	})
 	probed := start(func() (struct{}, error) {
-		if !sleep(ctx, probeDelay) {
+		if !timing.Sleep(ctx, probeDelay) {
 			return struct{}{}, nil
 		}
 		return struct{}{}, probe(ctx, w.adm.Wire, w.broker.Address())

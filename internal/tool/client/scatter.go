@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -48,7 +49,7 @@ func retryTransient(ctx context.Context, adm Client, attempt func() (again bool)
 	if err == nil && (cluster.Controller < 0 || slices.ContainsFunc(cluster.Brokers, isFenced)) {
 		window = min(window, outageRetryWindow)
 	}
-	for began := time.Now(); time.Since(began) < window && sleep(ctx, retryBackoff); {
+	for began := time.Now(); time.Since(began) < window && timing.Sleep(ctx, retryBackoff); {
 		if !attempt() {
 			return
 		}

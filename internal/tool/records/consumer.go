@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -256,7 +257,7 @@ func (c *Consumer) poll(ctx context.Context, backOff bool) kgo.Fetches {
 	defer c.mu.Lock()
 	c.wire.AllowRebalance()
 	if backOff {
-		sleep(ctx, retryBackoff)
+		timing.Sleep(ctx, retryBackoff)
 	}
 	fetches := c.wire.PollFetches(ctx)
 	c.budget.release(fetches)
@@ -356,14 +357,6 @@ func (c *Consumer) probeIfNeeded(ctx context.Context, idle bool) error {
 		return nil
 	}
 	return c.prober.probe(ctx, slices.DeleteFunc(c.pendingPositions(), (*position).isUnresolved))
-}
-
-// sleep waits for d, or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 const (

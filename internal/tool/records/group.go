@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -91,7 +92,7 @@ func (c *Consumer) retryLookup(ctx context.Context, lookup func(context.Context)
 		case time.Since(began) > fetchRetryTimeout:
 			return fmt.Errorf("gave up after %v: %w", fetchRetryTimeout, err)
 		}
-		sleep(ctx, retryBackoff)
+		timing.Sleep(ctx, retryBackoff)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -79,7 +80,7 @@ func (l *lookup) run(ctx context.Context) (*topicState, error) {
 		if retry == l.retries || !topic.isWorthRetrying() {
 			return topic, nil
 		}
-		sleep(ctx, firstLookupBackoff<<retry)
+		timing.Sleep(ctx, firstLookupBackoff<<retry)
 	}
 }
 

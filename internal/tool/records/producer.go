@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -153,7 +154,7 @@ func awaitProducerID(ctx context.Context, wire *kgo.Client, timeout time.Duratio
 		if err == nil || ctx.Err() != nil || !isRetriable(err) {
 			return err
 		}
-		sleep(ctx, retryBackoff)
+		timing.Sleep(ctx, retryBackoff)
 	}
 }
 

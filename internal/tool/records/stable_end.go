@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -81,7 +82,7 @@ func (c *Consumer) resolveStops(ctx context.Context, l offsetLister) (b logBound
 			c.openTransactions = append(c.openTransactions, open...)
 			return b, stops, nil
 		}
-		sleep(ctx, settleInterval)
+		timing.Sleep(ctx, settleInterval)
 		if b.ends, err = l.at(ctx, client.AtLatest); err != nil {
 			return b, nil, err
 		}

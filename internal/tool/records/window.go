@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 const (
@@ -144,6 +146,6 @@ func (g *windowGroup) run(ctx context.Context) {
 			}
 			return
 		}
-		sleep(ctx, retryBackoff)
+		timing.Sleep(ctx, retryBackoff)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 )
 
@@ -58,7 +59,7 @@ const (
 // Journal is the journal of one directory. It accepts entries only while Run is running. It is safe for concurrent use.
 type Journal struct {
 	opt  Options
-	wake chan struct{} // tells Run that a journal is wanted, that a half is full, or that a round has failed
+	wake timing.Signal // tells Run that a journal is wanted, that a half is full, or that a round has failed
 
 	minLatency atomic.Int64 // see MinLatency
 
@@ -76,7 +77,7 @@ type Journal struct {
 
 // New returns a journal that has no files yet. Replay must have removed those of an earlier run.
 func New(opt Options) *Journal {
-	j := &Journal{opt: opt, wake: make(chan struct{}, 1), oldestLap: 1}
+	j := &Journal{opt: opt, wake: timing.NewSignal(), oldestLap: 1}
 	j.changed.L = &j.mu
 	return j
 }
@@ -136,10 +137,7 @@ func (j *Journal) Forget(f *File) error {
 }
 
 func (j *Journal) wakeRun() {
-	select {
-	case j.wake <- struct{}{}:
-	default:
-	}
+	j.wake.Notify()
 }
 
 // switchHalvesLocked seals the active half, and activates the one that stands by.
