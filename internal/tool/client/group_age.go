@@ -148,24 +148,15 @@ func fetchAge(ctx context.Context, adm Client, id kadm.TopicID, p kadm.Partition
 
 // fetchBatch returns the first batch that ends at or after an offset.
 func fetchBatch(ctx context.Context, adm Client, id kadm.TopicID, p kadm.PartitionDetail, offset int64) (record.Batch, error) {
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition = p.Partition
-	partition.FetchOffset = offset
-	partition.PartitionMaxBytes = 1 // a broker returns the first batch even if it is larger (KIP-74)
-	req := kmsg.NewPtrFetchRequest()
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(p.Leader)))
+	results, err := Fetch(ctx, adm.Wire, p.Leader, FetchOptions{PartitionMaxBytes: 1},
+		FetchPosition{Topic: p.Topic, TopicID: id, Partition: p.Partition, Offset: offset})
+	if err == nil {
+		err = results[0].Err
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, errors.New("partition is missing from the response")
-	}
-	result := &resp.Topics[0].Partitions[0]
-	if err := kerr.ErrorForCode(result.ErrorCode); err != nil {
-		return nil, err
-	}
-	batch, _, err := record.Next(result.RecordBatches)
+	batch, _, err := record.Next(results[0].RecordBatches)
 	return batch, err
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/registry"
@@ -367,22 +366,17 @@ func (r *topicReader) mergePartitions() (merged []*kgo.Record) {
 // fetchCommitted sends one Fetch with read_committed to a partition's leader. It also returns the offset at which to continue.
 func fetchCommitted(ctx context.Context, adm client.Client, t *metadata.Topic, partition int32, offset int64,
 ) (_ kgo.FetchPartition, next int64, _ error) {
-	wanted := kmsg.NewFetchRequestTopicPartition()
-	wanted.Partition = partition
-	wanted.FetchOffset = offset
-	wanted.PartitionMaxBytes = 1 << 20
-	req := kmsg.NewPtrFetchRequest()
-	req.IsolationLevel = client.ReadCommitted
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, TopicID: t.ID, Partitions: []kmsg.FetchRequestTopicPartition{wanted}}}
-	resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(t.Partitions[partition].Leader)))
+	results, err := client.Fetch(ctx, adm.Wire, int32(t.Partitions[partition].Leader),
+		client.FetchOptions{IsolationLevel: client.ReadCommitted, PartitionMaxBytes: 1 << 20},
+		client.FetchPosition{Topic: t.Name, TopicID: t.ID, Partition: partition, Offset: offset})
 	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+		err = results[0].Err
 	}
 	if err != nil {
 		return kgo.FetchPartition{}, offset, err
 	}
 	options := kgo.ProcessFetchPartitionOpts{Topic: t.Name, Partition: partition, Offset: offset, IsolationLevel: kgo.ReadCommitted()}
-	fetched, next := kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], decompressor{}, nil)
+	fetched, next := kgo.ProcessFetchPartition(options, results[0].FetchResponseTopicPartition, decompressor{}, nil)
 	return fetched, next, fetched.Err
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -162,9 +162,7 @@ func (c *cursor) fetchWithRetries(ctx context.Context) error {
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
 			return err
 		}
-		select {
-		case <-time.After(retryBackoff):
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, retryBackoff) {
 			return ctx.Err()
 		}
 		meta, _ := c.side.adm.Metadata(ctx, c.topic) // after an error, the old leader is the best guess
@@ -178,16 +176,22 @@ func (c *cursor) fetchWithRetries(ctx context.Context) error {
 
 // fetch advances c.next, or fails.
 func (c *cursor) fetch(ctx context.Context) error {
-	p, err := c.sendFetch(ctx)
+	results, err := client.Fetch(ctx, c.side.adm.Wire, c.leader,
+		client.FetchOptions{IsolationLevel: client.ReadCommitted, MaxBytes: fetchBytes, PartitionMaxBytes: fetchBytes},
+		client.FetchPosition{Topic: c.topic, Partition: c.partition, Offset: c.next})
 	if err != nil {
 		return err
 	}
-	if p.ErrorCode == kerr.OffsetOutOfRange.Code {
+	p := results[0]
+	if errors.Is(p.Err, kerr.OffsetOutOfRange) {
 		return c.skipDeleted(ctx)
+	}
+	if p.Err != nil {
+		return fmt.Errorf("offset %d: %w", c.next, p.Err)
 	}
 	c.side.progress.Bytes.Add(int64(len(p.RecordBatches)))
 	opts := kgo.ProcessFetchPartitionOpts{Offset: c.next, IsolationLevel: kgo.ReadCommitted(), Topic: c.topic, Partition: c.partition}
-	fetched, next := kgo.ProcessFetchPartition(opts, p, c.side.decompressor, nil)
+	fetched, next := kgo.ProcessFetchPartition(opts, p.FetchResponseTopicPartition, c.side.decompressor, nil)
 	if fetched.Err != nil {
 		return fmt.Errorf("offset %d: %w", next, fetched.Err)
 	}
@@ -210,34 +214,6 @@ func (c *cursor) fetch(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// fetchByName keeps to the versions with topic names, because a cluster on ZooKeeper may have no topic IDs.
-type fetchByName struct{ *kmsg.FetchRequest }
-
-func (fetchByName) MaxVersion() int16 { return 12 }
-
-func (c *cursor) sendFetch(ctx context.Context) (*kmsg.FetchResponseTopicPartition, error) {
-	if c.leader < 0 {
-		return nil, kerr.LeaderNotAvailable
-	}
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = c.partition
-	p.FetchOffset = c.next
-	p.PartitionMaxBytes = fetchBytes
-	req := kmsg.NewPtrFetchRequest()
-	req.IsolationLevel = client.ReadCommitted
-	req.MaxBytes = fetchBytes
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	raw, err := c.side.adm.Wire.Broker(int(c.leader)).Request(ctx, fetchByName{req})
-	if err != nil {
-		return nil, err
-	}
-	resp := raw.(*kmsg.FetchResponse)
-	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return nil, cmp.Or[error](kerr.ErrorForCode(resp.ErrorCode), kerr.ThrottlingQuotaExceeded)
-	}
-	return &resp.Topics[0].Partitions[0], nil
 }
 
 // skipDeleted continues at the log start offset. It fails if the log was truncated at its end instead.

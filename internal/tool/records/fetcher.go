@@ -177,78 +177,30 @@ func (f *fetcher) fetchFrom(ctx context.Context, leader int32, positions []*posi
 func (f *fetcher) fetchOnce(ctx context.Context, leader int32, positions []*position,
 	deliver func(*position, batches) error,
 ) error {
-	resp, err := f.newRequest(positions).RequestWith(ctx, f.wire.Broker(int(leader)))
+	wanted := make([]client.FetchPosition, len(positions))
+	for i, p := range positions {
+		wanted[i] = client.FetchPosition{Topic: p.topic.name, TopicID: p.topic.id, Partition: p.partition, Offset: p.offset}
+	}
+	results, err := client.Fetch(ctx, f.wire, leader, client.FetchOptions{
+		IsolationLevel: f.isolation, MaxWait: f.maxWait, MaxBytes: cmp.Or(f.maxBytes, fetchMaxBytes), PartitionMaxBytes: f.partitionMaxBytes,
+	}, wanted...)
 	if err != nil {
 		return err
 	}
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return err
-	}
-	return f.handleResponse(positions, resp, deliver)
-}
-
-func (f *fetcher) newRequest(positions []*position) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	at := make(map[*topicRef]int, 1)
-	for _, p := range positions {
-		i, ok := at[p.topic]
-		if !ok {
-			t := kmsg.NewFetchRequestTopic()
-			t.Topic, t.TopicID = p.topic.name, p.topic.id
-			i = len(req.Topics)
-			at[p.topic], req.Topics = i, append(req.Topics, t)
-		}
-		t := &req.Topics[i]
-		rp := kmsg.NewFetchRequestTopicPartition()
-		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.partition, p.offset, f.partitionMaxBytes
-		t.Partitions = append(t.Partitions, rp)
-	}
-	req.MaxWaitMillis = int32(f.maxWait.Milliseconds())
-	req.MinBytes = 1
-	req.MaxBytes = cmp.Or(f.maxBytes, fetchMaxBytes)
-	req.IsolationLevel = f.isolation
-	return req
-}
-
-// handleResponse delivers each partition of a fetch response. Topics are matched by ID, or by name before Fetch v13.
-func (f *fetcher) handleResponse(positions []*position, resp *kmsg.FetchResponse, deliver func(*position, batches) error) error {
-	type key struct {
-		id        [16]byte
-		name      string
-		partition int32
-	}
-	waiting := make(map[key]*position, len(positions))
-	byName := resp.Version < 13
-	for _, p := range positions {
-		k := key{id: p.topic.id, partition: p.partition}
-		if byName {
-			k.id, k.name = [16]byte{}, p.topic.name
-		}
-		waiting[k] = p
-	}
-	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		k := key{id: t.TopicID}
-		if byName {
-			k.name = t.Topic
-		}
-		for j := range t.Partitions {
-			k.partition = t.Partitions[j].Partition
-			if p := waiting[k]; p != nil {
-				if err := f.handlePartition(p, &t.Partitions[j], deliver); err != nil {
-					return err
-				}
-			}
+	for i, p := range positions {
+		if err := f.handlePartition(p, results[i], deliver); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // handlePartition delivers a partition's complete batches, if there are any.
-func (f *fetcher) handlePartition(p *position, part *kmsg.FetchResponseTopicPartition,
-	deliver func(*position, batches) error,
-) error {
-	codeErr := kerr.ErrorForCode(part.ErrorCode)
+func (f *fetcher) handlePartition(p *position, part client.FetchResult, deliver func(*position, batches) error) error {
+	codeErr := part.Err
+	if errors.Is(codeErr, client.ErrOmitted) { // the next request includes the partition again
+		return nil
+	}
 	complete, next, framingErr := completeBatches(part.RecordBatches, p.offset)
 	switch err := cmp.Or(codeErr, framingErr); {
 	case err != nil && f.onPartitionError != nil:
