@@ -9,7 +9,7 @@ import (
 )
 
 // addFlagAliases makes cmd accept other names for an existing flag, and lists them in the flag's help. The aliases
-// are the names that Kafka's tools, rpk or earlier versions use. An alias is skipped if cmd already has a flag of that name.
+// are the names that Kafka's tools or rpk use. An alias is skipped if cmd already has a flag of that name.
 func addFlagAliases(cmd *cobra.Command, flag string, aliases ...string) {
 	flags := cmd.Flags()
 	aliases = slices.DeleteFunc(aliases, func(alias string) bool { return flags.Lookup(alias) != nil })

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -9,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
@@ -27,29 +25,7 @@ func newBackup() *cobra.Command {
 	cmd.Long = `The online backup continuously copies a running cluster to the bucket or directory that the config
 remote.storage.url names. A checkpoint is a state of the cluster in that backup that you can
 restore. To copy the directories of stopped nodes instead, see jocko offline-backup.`
-	cmd.SetFlagErrorFunc(explainMovedFlag)
-	cmd.AddCommand(&cobra.Command{
-		Use: "create", Hidden: true, DisableFlagParsing: true,
-		RunE: func(*cobra.Command, []string) error {
-			return usagef("to back up a stopped node, use `jocko offline-backup create`; to update the online backup, use `jocko backup checkpoint`")
-		},
-	})
 	return cmd
-}
-
-// explainMovedFlag names the replacement of a flag that the backup commands had in earlier versions.
-func explainMovedFlag(_ *cobra.Command, err error) error {
-	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		switch unknown.GetSpecifiedName() {
-		case "config", "data":
-			return fmt.Errorf("%w: to restore a stopped node, use `jocko offline-backup restore`", err)
-		case "partial":
-			return fmt.Errorf("%w: to verify the backups of stopped nodes, use `jocko offline-backup verify`", err)
-		case "no-wait":
-			return fmt.Errorf("%w: use --detach", err)
-		}
-	}
-	return err
 }
 
 // checkURLSyntax rejects an invalid URL before another error can quote it, because it may hold a secret.

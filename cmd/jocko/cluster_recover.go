@@ -48,7 +48,6 @@ See the cluster operations guide for the steps before and after recovery.`,
 		},
 	}
 	addExecuteFlag(cmd, &execute, "perform the recovery")
-	addFlagAliases(cmd, "execute", "force")
 	consent.addYesFlag(cmd)
 	format.addFlag(cmd)
 	return cmd
