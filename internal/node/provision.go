@@ -13,7 +13,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/monitor/lag"
-	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 const (
@@ -147,7 +146,7 @@ func (p *provisioning) apply(ctx context.Context) {
 	err := n.env.Provisioner.Apply(ctx, n, p.dial)
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
-	case err == nil, errors.Is(err, protocol.ErrUnsupportedVersion): // a rolling upgrade must go on to the controller
+	case err == nil:
 		p.failure = ""
 		n.unprovisioned.Store(false)
 	case err.Error() != p.failure:

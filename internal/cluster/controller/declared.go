@@ -86,7 +86,7 @@ func declareSettings(img *metadata.Image, m *protocol.DeclareSettingsRequest) (r
 // applied. If isComplete is set, other settings count as removed from the file. It returns the keys that the broker should
 // apply. It sends no request if the metadata is up to date.
 //
-// It fails with UNSUPPORTED_VERSION if the controller runs 1.0.0-rc.1. After any error, it can be called again.
+// After an error, it can be called again.
 func (c *Client) DeclareSettings(ctx context.Context, digests map[string]string, applied map[string]bool, isComplete bool,
 ) (due map[string]bool, _ error) {
 	img := c.store.Image()
