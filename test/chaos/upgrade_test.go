@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,10 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -86,10 +81,8 @@ func TestRollingUpgrade(t *testing.T) {
 var previousFlag = flag.String("faults.previous", "",
 	"the jocko `binary` of an earlier release; by default, this build with fewer levels of jocko.version")
 
-// The builds of an upgrade, as values of Process.DowngradedFeature. -faults.previous replaces the older ones.
+// The builds of an upgrade, as values of Process.DowngradedFeature. -faults.previous replaces the older one.
 const (
-	beforeMirrors = controller.JockoVersion + "=5"
-	beforeBackups = controller.JockoVersion + "=6"
 	beforeJournal = controller.JockoVersion + "=8"
 	thisBuild     = ""
 )
@@ -120,7 +113,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	})
 	o := &operator{Cluster: c, binary: buildJocko(t)}
 	for _, p := range c.Brokers {
-		installBuild(p, beforeBackups)
+		installBuild(p, beforeJournal)
 	}
 	c.StartAll()
 	o.run("topic", "create", "orders", "--partitions", fmt.Sprint(ledgerWidth))
@@ -144,7 +137,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	o.readAsGroup("text", beforeRollback)
 
 	load.setStep("rolling back", true)
-	restartAllWith(beforeBackups)
+	restartAllWith(beforeJournal)
 	afterRollback := o.produceInEveryCodec("text", "rolled back")
 	o.readAsGroup("text", afterRollback)
 
@@ -155,174 +148,6 @@ func TestUpgradeAndRollback(t *testing.T) {
 		t.Errorf("the topic has %d bytes, which differ from the %d bytes that were produced", len(got), len(want))
 	}
 	load.check(func() string { return o.run("consume", "orders", "--committed", "--exit") })
-}
-
-// TestMirrorDuringUpgrade checks the gate of a level of jocko.version: no broker writes a mirror's record while a node of
-// the previous version is registered, a rollback is possible until the first one is written, and no command is needed to
-// enable them.
-func TestMirrorDuringUpgrade(t *testing.T) {
-	tier.Integration(t)
-	source := NewProcess(t, t.TempDir(), nil)
-	source.Start()
-	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
-	for _, p := range c.Brokers {
-		installBuild(p, beforeMirrors)
-	}
-	c.StartAll()
-	at := c.createSpreadTopic("t")
-	stop := make(chan struct{})
-	acked := c.write(at[0], stop)
-
-	expectRejected := func(state string) {
-		if code := c.createMirror(0, source); code != protocol.ErrUnsupportedVersion {
-			t.Errorf("%s: creating a mirror returned %v, want UNSUPPORTED_VERSION", state, code)
-		}
-	}
-	for _, p := range c.Brokers[:2] {
-		c.restartWithBuild(p, thisBuild)
-		expectRejected("during the upgrade")
-		for name, code := range c.writeSecurityMetadata(0) {
-			if code != 0 {
-				t.Errorf("during the upgrade: %s returned %v", name, code)
-			}
-		}
-	}
-	last := c.Brokers[2]
-	c.restartWithBuild(last, thisBuild)
-	c.restartWithBuild(last, beforeMirrors)
-	expectRejected("after a rollback")
-	last.Stop()
-	expectRejected("while the old node is down")
-	installBuild(last, thisBuild)
-	last.Start()
-	c.awaitInSync("t")
-	if code := c.createMirror(2, source); code != 0 {
-		t.Errorf("after the upgrade: creating a mirror returned %v", code)
-	}
-	c.awaitInSync("t")
-	close(stop)
-	c.check(at[0], <-acked)
-
-	last.Stop()
-	installBuild(last, beforeMirrors)
-	if _, err := last.TryStart(); err == nil {
-		t.Error("the previous version started although the metadata has a mirror")
-	}
-	installBuild(last, thisBuild)
-	last.Start()
-}
-
-// TestBackupDuringUpgrade checks the gate of level 8. remote.storage.url has no effect while a node of the previous version is
-// registered, so a rollback is possible. The backup then starts without a command.
-func TestBackupDuringUpgrade(t *testing.T) {
-	tier.Integration(t)
-	bucketDir := t.TempDir()
-	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
-	for _, p := range c.Brokers {
-		installBuild(p, beforeBackups)
-	}
-	c.StartAll()
-	at := c.createSpreadTopic("t")
-	stop := make(chan struct{})
-	acked := c.write(at[0], stop)
-
-	addConfigs := func(p *Process) {
-		p.configs["remote.storage.url"] = "file:///" + strings.TrimPrefix(filepath.ToSlash(bucketDir), "/")
-		p.configs["backup.interval.ms"] = "1000"
-	}
-	upgrade := func(p *Process) {
-		addConfigs(p)
-		c.restartWithBuild(p, thisBuild)
-	}
-	removeConfigs := func(p *Process) { // which the previous version rejects
-		delete(p.configs, "remote.storage.url")
-		delete(p.configs, "backup.interval.ms")
-		if *previousFlag == "" { // This build stands in for it, and remembers the URL.
-			p.configs["remote.storage.url"] = ""
-		}
-	}
-	hasBackup := func() error {
-		_, err := os.Stat(filepath.Join(bucketDir, "checkpoints"))
-		return err
-	}
-	upgrade(c.Brokers[0])
-	upgrade(c.Brokers[1])
-	last := c.Brokers[2]
-	last.Stop() // so that the controller has this version
-	within(t, time.Minute, func() error {
-		if err := c.writeCheckpoint(); !errors.Is(err, protocol.ErrUnsupportedVersion) {
-			return fmt.Errorf("while the old node is down, a checkpoint returned %v, want UNSUPPORTED_VERSION", err)
-		}
-		return nil
-	})
-	last.Start()
-	removeConfigs(c.Brokers[1])
-	c.restartWithBuild(c.Brokers[1], beforeBackups)
-	upgrade(last)
-	if hasBackup() == nil {
-		t.Error("the backup has started during the upgrade")
-	}
-
-	upgrade(c.Brokers[1])
-	within(t, time.Minute, hasBackup)
-	within(t, time.Minute, c.writeCheckpoint)
-	close(stop)
-	c.check(at[0], <-acked)
-
-	last.Stop()
-	removeConfigs(last)
-	installBuild(last, beforeBackups)
-	if _, err := last.TryStart(); err == nil {
-		t.Error("the previous version started although the metadata has a backup")
-	}
-	addConfigs(last)
-	installBuild(last, thisBuild)
-	last.Start()
-}
-
-// TestTieringDuringUpgrade checks that level 8 also gates tiered storage. A node of the previous version would take the
-// local log for the whole partition.
-func TestTieringDuringUpgrade(t *testing.T) {
-	tier.Integration(t)
-	c := newCluster(t, t.TempDir(), 3, config.Map{
-		"default.replication.factor": "3", "min.insync.replicas": "2", "backup.interval.ms": "1000",
-		"remote.storage.url":        "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/"),
-		"log.remote.storage.enable": "true", "log.retention.ms": "-1", "log.local.retention.ms": "0", "log.retention.check.interval.ms": "100",
-	})
-	for _, p := range c.Brokers {
-		p.DowngradedFeature = beforeBackups // always this build, because an earlier release rejects these configs
-	}
-	c.StartAll()
-	at := c.createSpreadTopic("t")
-	c.restartWithBuild(c.Brokers[0], thisBuild)
-	c.restartWithBuild(c.Brokers[1], thisBuild)
-	stop := make(chan struct{})
-	acked := c.write(at[0], stop)
-
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[0].Addr))
-	Must(t, err)
-	defer cl.Close()
-	hasEvicted := func() error {
-		local, err := kadm.NewClient(cl).ListLocalLogStartOffsets(t.Context(), "t")
-		if err == nil && local["t"][at[0].Index].Offset <= 0 {
-			return errors.New("nothing is evicted")
-		}
-		return err
-	}
-	time.Sleep(3 * time.Second)
-	if hasEvicted() == nil {
-		t.Error("records were evicted during the upgrade")
-	}
-	_, err = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, map[string]*string{"remote.storage.enable": new("true")}, "tiered")
-	if !errors.Is(err, kerr.UnsupportedVersion) {
-		t.Errorf("creating a tiered topic returned %v, want UNSUPPORTED_VERSION", err)
-	}
-
-	c.restartWithBuild(c.Brokers[2], thisBuild)
-	close(stop)
-	written := <-acked
-	within(t, time.Minute, hasEvicted)
-	c.check(at[0], written)
 }
 
 // TestJournalDuringUpgrade checks the gate of level 9. No broker has a journal while a rollback is possible, and the previous version
@@ -364,61 +189,6 @@ func TestJournalDuringUpgrade(t *testing.T) {
 	c.awaitInSync("t")
 	close(stop)
 	c.check(at[0], <-acked)
-}
-
-// writeCheckpoint requests a complete checkpoint through the first broker.
-func (c *Cluster) writeCheckpoint() error {
-	client, err := c.Brokers[0].dial()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	var resp protocol.UpdateFeaturesResponse
-	err = client.Call(&protocol.UpdateFeaturesRequest{
-		TimeoutMs: 10_000, Backup: []protocol.UpdateFeaturesRequestBackupChange{{Action: protocol.BackupCheckpoint}},
-	}, 2, &resp)
-	err = cmp.Or(err, CodeError(resp.ErrorCode))
-	if err == nil && (len(resp.Backup) == 0 || len(resp.Backup[0].Blockers) > 0) {
-		return fmt.Errorf("the result is %+v", resp.Backup)
-	}
-	return err
-}
-
-// createMirror creates a mirror of source through a broker of this version.
-func (c *Cluster) createMirror(at int, source *Process) protocol.Error {
-	c.t.Helper()
-	client, err := c.Brokers[at].dial()
-	Must(c.t, err)
-	defer client.Close()
-	request := &protocol.ManageMirrorRequest{Action: protocol.MirrorCreate, Name: "m", Bootstrap: []string{source.Addr}}
-	var outer protocol.UpdateFeaturesResponse
-	Must(c.t, client.Call(&protocol.UpdateFeaturesRequest{TimeoutMs: 10_000, Mirror: protocol.EncodeEmbedded(request)}, 2, &outer))
-	var resp protocol.ManageMirrorResponse
-	Must(c.t, protocol.DecodeEmbedded(outer.Mirror, &resp))
-	return protocol.Error(resp.ErrorCode)
-}
-
-// writeSecurityMetadata sets a quota and a SCRAM credential through a broker, and returns the error codes by API.
-func (c *Cluster) writeSecurityMetadata(at int) map[string]protocol.Error {
-	c.t.Helper()
-	client, err := c.Brokers[at].dial()
-	Must(c.t, err)
-	defer client.Close()
-	var quotas protocol.AlterClientQuotasResponse
-	Must(c.t, client.Call(&protocol.AlterClientQuotasRequest{Entries: []protocol.AlterClientQuotasRequestEntryData{{
-		Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: "user", EntityName: new("alice")}},
-		Ops:    []protocol.AlterClientQuotasRequestOpData{{Key: "producer_byte_rate", Value: 1000}},
-	}}}, 1, &quotas))
-	var users protocol.AlterUserScramCredentialsResponse
-	Must(c.t, client.Call(&protocol.AlterUserScramCredentialsRequest{
-		Upsertions: []protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion{{
-			Name: "alice", Mechanism: 1, Iterations: 4096, Salt: make([]byte, 16), SaltedPassword: make([]byte, 32),
-		}},
-	}, 0, &users))
-	return map[string]protocol.Error{
-		"AlterClientQuotas":         protocol.Error(quotas.Entries[0].ErrorCode),
-		"AlterUserScramCredentials": protocol.Error(users.Results[0].ErrorCode),
-	}
 }
 
 // finalize sends UpdateFeatures to set the cluster's groupVersion level.

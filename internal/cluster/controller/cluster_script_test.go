@@ -39,7 +39,7 @@ func join(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		LastProducerId: args.Producer,
 		Features: []protocol.BrokerRegistrationRequestFeature{
 			{Name: MetadataVersion, MinSupportedVersion: 7, MaxSupportedVersion: args.Level},
-			{Name: JockoVersion, MaxSupportedVersion: baseLevel},
+			{Name: JockoVersion, MaxSupportedVersion: oldestPeerLevel},
 		},
 	}
 	for _, l := range args.Later {

@@ -70,13 +70,7 @@ func checkTopicConfigs(img *metadata.Image, name string, after map[string]string
 	if err := config.CheckTopicChange(before, after, broker, isTiered); err != nil {
 		return err
 	}
-	if err := checkRequiredConfigs(name, before, after); err != nil {
-		return err
-	}
-	if config.RemoteStorageEnable.In(config.Map(after)) {
-		return RequireTierRecords(img)
-	}
-	return nil
+	return checkRequiredConfigs(name, before, after)
 }
 
 // brokerKind returns the kind for one broker or, if name is empty, for the cluster-wide default.

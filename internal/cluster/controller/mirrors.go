@@ -17,11 +17,7 @@ import (
 
 // ManageMirror sends an operator's request to the active controller's node. Every failure is a response.
 func (c *Client) ManageMirror(ctx context.Context, m *protocol.ManageMirrorRequest, timeoutMs int32) *protocol.ManageMirrorResponse {
-	var resp *protocol.ManageMirrorResponse
-	err := requireMirrorRecords(c.store.Image()) // an older controller could not give the reason
-	if err == nil {
-		resp, err = send[*protocol.ManageMirrorResponse](ctx, c, m, timeoutMs)
-	}
+	resp, err := send[*protocol.ManageMirrorResponse](ctx, c, m, timeoutMs)
 	if err != nil {
 		resp = new(protocol.ManageMirrorResponse)
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
@@ -36,27 +32,23 @@ func (c *Client) ReportMirrorIncidents(ctx context.Context, m *protocol.ReportMi
 }
 
 // UpdateMirrors commits the records that decide returns for the latest image. decide runs on the controller's goroutine. It
-// returns the error of decide, UNSUPPORTED_VERSION if a node cannot apply mirror records, NOT_CONTROLLER, or REQUEST_TIMED_OUT,
-// after which the outcome is unknown.
+// returns the error of decide, NOT_CONTROLLER, or REQUEST_TIMED_OUT, after which the outcome is unknown.
 func (c *Controller) UpdateMirrors(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	return c.updateIf(ctx, requireMirrorRecords, decide)
+	return c.update(ctx, decide)
 }
 
 // UpdateBackup is UpdateMirrors for the records of a backup or a restore, and fails like it.
 func (c *Controller) UpdateBackup(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	return c.updateIf(ctx, RequireBackupRecords, decide)
+	return c.update(ctx, decide)
 }
 
 // UpdateForTest is UpdateMirrors for any records, with which a test resets its cluster. No request can reach it.
 func (c *Controller) UpdateForTest(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	return c.updateIf(ctx, func(*metadata.Image) error { return nil }, decide)
+	return c.update(ctx, decide)
 }
 
-func (c *Controller) updateIf(ctx context.Context, require func(*metadata.Image) error, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+func (c *Controller) update(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	rejection, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) {
-		if err := require(img); err != nil {
-			return nil, err
-		}
 		records, err := decide(img)
 		if err != nil {
 			return nil, err

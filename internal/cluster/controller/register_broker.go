@@ -218,7 +218,7 @@ func checkRegistration(img *metadata.Image, m *protocol.BrokerRegistrationReques
 	}
 	levels := maps.Collect(img.Features())
 	if img.ClusterID() != "" {
-		levels[JockoVersion] = max(levels[JockoVersion], baseLevel) // the registration would raise it
+		levels[JockoVersion] = max(levels[JockoVersion], oldestPeerLevel) // any record may raise it that far
 	}
 	for name, level := range levels {
 		at := slices.IndexFunc(m.Features,
