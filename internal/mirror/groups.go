@@ -15,11 +15,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/base/redact"
-	"github.com/travisjeffery/jocko/internal/cluster/metadata"
-	"github.com/travisjeffery/jocko/internal/cluster/rpc"
-	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -317,7 +315,7 @@ func (l *link) copyOffsets(ctx context.Context, groups sourceGroups, local *insp
 		}
 		req.IsFailover = rewindsIdle
 		g.Go(func() error {
-			resp, err := SendOffsets(ctx, l.Store, l.Nodes, req)
+			resp, err := topiccopy.SendOffsets(ctx, l.Store, l.Nodes, req)
 			if errors.Is(err, protocol.ErrGroupIdNotFound) {
 				return lastingf("group %s is a share group in the source, but another type of group in "+
 					"this cluster: delete the local group, or use --exclude-group", req.GroupId)
@@ -363,7 +361,7 @@ func (l *link) raiseOffsets(ctx context.Context, local *inspection, isFailover b
 	g.SetLimit(maxConcurrency)
 	for _, p := range t.Partitions {
 		g.Go(func() error {
-			_, err := SendOffsets(ctx, l.Store, l.Nodes, &protocol.CopyGroupOffsetsRequest{OffsetsPartition: p.ID, LogStarts: starts, IsFailover: isFailover})
+			_, err := topiccopy.SendOffsets(ctx, l.Store, l.Nodes, &protocol.CopyGroupOffsetsRequest{OffsetsPartition: p.ID, LogStarts: starts, IsFailover: isFailover})
 			if err != nil {
 				return fmt.Errorf("cannot check the group offsets in %s (see `jocko cluster health`): %w", partitionName(t.Name, p.ID), err)
 			}
@@ -371,39 +369,4 @@ func (l *link) raiseOffsets(ctx context.Context, local *inspection, isFailover b
 		})
 	}
 	return g.Wait()
-}
-
-// SendOffsets sends a request to its group coordinator, and retries for a few seconds. It returns the coordinator's error, or
-// REQUEST_TIMED_OUT. It can be repeated.
-func SendOffsets(ctx context.Context, store *metadata.Store, nodes rpc.Caller, req *protocol.CopyGroupOffsetsRequest,
-) (result *protocol.CopyGroupOffsetsResponse, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err = rpc.Retry(ctx, func() (retry bool, err error) {
-		t := store.Image().Topic(group.Topic)
-		if t == nil {
-			return false, protocol.ErrCoordinatorNotAvailable
-		}
-		index := req.OffsetsPartition
-		if len(req.LogStarts) == 0 {
-			index = coordinator.PartitionFor(req.GroupId, len(t.Partitions))
-		}
-		resp, err := nodes.Call(ctx, t.Partitions[index].Leader, req)
-		if err == nil {
-			result = resp.Message.(*protocol.CopyGroupOffsetsResponse)
-		}
-		return rpc.IsRetriable(err), err
-	})
-	return result, err
-}
-
-func (m *Manager) handleCopyOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
-	req := request.(*protocol.CopyGroupOffsetsRequest)
-	if m.Store.WaitApplied(ctx, uint64(req.MetadataOffset)) != nil {
-		return nil, protocol.ErrRequestTimedOut
-	}
-	if len(req.LogStarts) > 0 {
-		return new(protocol.CopyGroupOffsetsResponse), m.Groups.RaiseOffsets(ctx, req)
-	}
-	return m.Groups.CopyOffsets(ctx, req)
 }

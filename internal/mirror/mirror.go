@@ -26,7 +26,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -36,7 +35,6 @@ type Options struct {
 	Store    *metadata.Store
 	Config   func(*metadata.Image) *config.Broker
 	Replicas *replica.Replicas
-	Groups   *group.Coordinator
 	Nodes    rpc.Caller
 	// Controller is this node's, and ControllerClient reaches the active one.
 	Controller       *controller.Controller
@@ -86,7 +84,6 @@ func New(o Options) *Manager {
 func (m *Manager) Register(h rpc.Handlers) {
 	h.Handle(protocol.ManageMirror, m.handleManage)
 	h.Handle(protocol.InspectMirror, m.handleInspect)
-	h.Handle(protocol.CopyGroupOffsets, m.handleCopyOffsets)
 	h.Handle(protocol.ReportMirrorIncidents, m.handleIncidents)
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -15,6 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/travisjeffery/jocko/internal/partition/replica"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/storage/commitlog"
@@ -26,7 +26,7 @@ type partition struct {
 	replica *replica.Partition
 	log     *commitlog.Log
 	epoch   record.LeaderEpoch
-	seed    uint64        // of the source's producer IDs; see MapProducerID
+	seed    uint64        // of the source's producer IDs; see topiccopy.MapProducerID
 	first   record.Offset // where the copy began
 
 	isWanted   atomic.Bool // the metadata allows copying
@@ -149,15 +149,6 @@ func (p *partition) fetchOffset() int64 {
 
 func (p *partition) newIncident(kind int8, from, to record.Offset) incident {
 	return incident{Partition: p.Partition, Kind: kind, Offset: int64(from), EndOffset: int64(to)}
-}
-
-// MapProducerID returns the local ID of a source's producer. With its own ID, a new local producer that receives the same one
-// would have its first batches acknowledged as duplicates, and dropped. The mapping is part of the data format, because a
-// transaction and its marker may be copied by different releases.
-func MapProducerID(seed uint64, id record.ProducerID) record.ProducerID {
-	var b [8]byte
-	binary.BigEndian.PutUint64(b[:], uint64(id))
-	return record.MinMirroredProducerID | record.ProducerID(xxh3.HashSeed(b[:], seed)>>2)
 }
 
 // nextBatch splits a valid batch off data. It returns nil at the end, where a source may have sent part of a batch.
@@ -310,7 +301,7 @@ func (p *partition) prepareRun(data []byte, cfg *commitlog.LogConfig) (run []byt
 			return run, records, p.newIncident(protocol.MirrorStale, next, next)
 		}
 		if b.HasProducerID() {
-			b.SetProducerID(MapProducerID(p.seed, b.ProducerID()))
+			b.SetProducerID(topiccopy.MapProducerID(p.seed, b.ProducerID()))
 		}
 		b.SetLeaderEpoch(p.epoch) // the source's epochs would look like those of a restored backup
 		run = data[:len(run)+len(b)]

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/storage/commitlog"
 )
@@ -32,11 +30,5 @@ func TestRunEndsBeforeInvalidBatch(t *testing.T) {
 		if records != 1 || record.Batch(run).CheckCRC() != nil || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %d records and %v, want 1 and %q", records, err, want)
 		}
-	}
-}
-
-func TestProducerIDMappingNeverChanges(t *testing.T) {
-	if id := MapProducerID(xxh3.HashString("cluster"), 1000); id != 7242530116732441215 {
-		t.Errorf("got %d", id)
 	}
 }

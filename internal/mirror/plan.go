@@ -13,9 +13,9 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
-	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -185,28 +185,9 @@ func (p *planner) measureTopics(ctx context.Context, copies []*topicCopy) {
 	}
 }
 
-// MeasureSpace returns the bytes up to which the brokers accept new replicas. It returns -1 and an error if one does not respond.
-func MeasureSpace(ctx context.Context, img *metadata.Image, nodes rpc.Caller) (total int64, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	for b := range img.DataBrokers() {
-		resp, err := nodes.Call(ctx, b.ID, new(protocol.DescribeReplicaUsageRequest))
-		if err != nil {
-			return -1, fmt.Errorf("the free space is unknown, because broker %d does not respond", b.ID)
-		}
-		usage := resp.Message.(*protocol.DescribeReplicaUsageResponse)
-		available := usage.CopyLimitBytes
-		for _, r := range usage.Replicas {
-			available -= r.Bytes
-		}
-		total += max(available, 0)
-	}
-	return total, nil
-}
-
 func (p *planner) checkSpace(ctx context.Context) {
 	var err error
-	if p.Plan.AvailableBytes, err = MeasureSpace(ctx, p.img, p.Nodes); err != nil {
+	if p.Plan.AvailableBytes, err = topiccopy.MeasureSpace(ctx, p.img, p.Nodes); err != nil {
 		p.note("%v", err)
 		return
 	}

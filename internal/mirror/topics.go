@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -31,14 +32,6 @@ type topicCopy struct {
 	firstOffsets  []int64
 	adoptsRecords bool
 	err           error // why it cannot be copied
-}
-
-// InheritedConfigs decide which records a topic accepts and keeps. The copy has overrides for them even if they are the source's
-// defaults, because each local broker has its own, which can change. It could otherwise delete what the source keeps forever.
-var InheritedConfigs = []string{
-	config.CleanupPolicy.Name, config.RetentionMs.Name, config.RetentionBytes.Name, config.DeleteRetentionMs.Name,
-	config.MinCompactionLagMs.Name, config.MaxCompactionLagMs.Name, config.MaxMessageBytes.Name, config.MessageTimestampType.Name,
-	config.MessageTimestampAfterMaxMs.Name, config.MessageTimestampBeforeMaxMs.Name, config.CompressionType.Name,
 }
 
 // topicsPerRequest bounds the memory of a DescribeConfigs response.
@@ -110,7 +103,7 @@ func readConfigs(ctx context.Context, view *sourceView, copies []*topicCopy) {
 func (c *topicCopy) selectConfigs(described []kmsg.DescribeConfigsResponseResourceConfig) {
 	c.configs = make(config.Map)
 	for _, e := range described {
-		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && !slices.Contains(InheritedConfigs, e.Name) {
+		if e.Value == nil || e.Source != kmsg.ConfigSourceDynamicTopicConfig && !slices.Contains(topiccopy.InheritedConfigs, e.Name) {
 			continue
 		}
 		if e.Name == config.RemoteStorageEnable.Name {

@@ -10,7 +10,7 @@ import (
 // newMirrors creates the manager of mirrors, and registers its handlers and metrics.
 func (n *Node) newMirrors() *mirror.Manager {
 	m := mirror.New(mirror.Options{
-		Store: n.store, Config: n.brokerConfig, Replicas: n.replicas, Groups: n.groups, Nodes: n.transport,
+		Store: n.store, Config: n.brokerConfig, Replicas: n.replicas, Nodes: n.transport,
 		Controller: n.controller, ControllerClient: n.controllerClient, HasAuthorizer: n.authorizer != nil, Memory: n.env.Memory,
 		CreateOffsetsTopic: func(ctx context.Context) error { return n.broker.CreateOffsetsTopic(ctx) },
 		Dial:               n.env.DialSource, NewID: n.newID, Now: n.env.Now, Clock: n.clock,

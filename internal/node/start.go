@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/partition/repair"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/internal/remote/remotelog"
@@ -233,6 +234,7 @@ func (n *Node) build(comps *components) {
 	})
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
 	n.registry = n.newRegistry()
+	topiccopy.RegisterOffsets(n.transport, n.store, n.groups)
 	n.mirrors = n.newMirrors()
 	n.archiver = n.newArchiver(remote)
 	monitor := n.newHealthMonitor()

@@ -48,7 +48,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/mirror"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -391,17 +390,6 @@ func partitionName(topic string, index int32) string { return fmt.Sprintf("%s-%d
 
 func topicResource(name string) metadata.Resource {
 	return metadata.Resource{Type: metadata.TopicResource, Name: name}
-}
-
-// listTopicDefaults returns this node's defaults of the configs that decide which records a topic accepts and keeps.
-func (a *Archiver) listTopicDefaults(img *metadata.Image) config.Map {
-	defaults := make(config.Map)
-	for _, e := range config.DescribeTopic(nil, a.Config(img), 1) {
-		if e.Value != nil && slices.Contains(mirror.InheritedConfigs, e.Name) {
-			defaults[e.Name] = *e.Value
-		}
-	}
-	return defaults
 }
 
 // A failure has the last error of an operation that is retried. The failure is persistent once all attempts have failed for longer

@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/base/pool"
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
-	"github.com/travisjeffery/jocko/internal/mirror"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
@@ -160,7 +160,7 @@ func (l *loader) appendBlock(ctx context.Context, data []byte, start record.Offs
 			run = 0
 		}
 		if b.HasProducerID() { // A producer of this cluster could get the original ID, and have its batches dropped as duplicates.
-			b.SetProducerID(mirror.MapProducerID(seed, b.ProducerID()))
+			b.SetProducerID(topiccopy.MapProducerID(seed, b.ProducerID()))
 		}
 		b.SetLeaderEpoch(d.epoch)
 		run += len(b)

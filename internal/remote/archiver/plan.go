@@ -12,8 +12,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/mirror"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
@@ -103,7 +103,7 @@ func (a *Archiver) restore(ctx context.Context, req *request, isDryRun bool) (*r
 	defer a.planning.Release(1)
 
 	img := a.Store.Image()
-	p := &plan{archiver: a, req: req, img: img, defaults: a.listTopicDefaults(img), blockers: health.Findings{}, notes: health.Findings{}}
+	p := &plan{archiver: a, req: req, img: img, defaults: topiccopy.ListDefaults(a.Config(img)), blockers: health.Findings{}, notes: health.Findings{}}
 	if err := p.selectTopics(ctx, store); err != nil {
 		return nil, fmt.Errorf("node %d: %w", a.Store.Self(), err)
 	}
@@ -436,7 +436,7 @@ func (p *plan) checkSpace(ctx context.Context) {
 			required += t.Bytes * int64(t.replicas)
 		}
 	}
-	available, err := mirror.MeasureSpace(ctx, p.img, p.archiver.Nodes)
+	available, err := topiccopy.MeasureSpace(ctx, p.img, p.archiver.Nodes)
 	sizes := fmt.Sprintf("the replicas need about %s, and the brokers can accept %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
 	switch {
 	case err != nil:

@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
-	"github.com/travisjeffery/jocko/internal/mirror"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
@@ -186,7 +186,7 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 		const offsetsPerRequest = 200 // That many offsets fit in one batch, even with 4 KiB of metadata each.
 		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
 			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
-			if _, err := mirror.SendOffsets(ctx, a.Store, a.Nodes, req); err != nil {
+			if _, err := topiccopy.SendOffsets(ctx, a.Store, a.Nodes, req); err != nil {
 				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", id, t.Name, err)
 			}
 		}

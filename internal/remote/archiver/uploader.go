@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
@@ -173,7 +174,7 @@ func (u *uploader) handleUpload(ctx context.Context, _ metadata.BrokerID, reques
 		return retry, nil
 	})
 	resp.ObjectCount = u.objectCount.Swap(0)
-	for name, value := range a.listTopicDefaults(a.Store.Image()) {
+	for name, value := range topiccopy.ListDefaults(a.Config(a.Store.Image())) {
 		resp.TopicDefaults = append(resp.TopicDefaults, protocol.UploadPartitionsResponseTopicDefault{Name: name, Value: value})
 	}
 	return resp, nil
