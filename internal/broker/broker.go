@@ -97,9 +97,9 @@ type Options struct {
 	Registry   *registry.Registry
 	FaultRules *fault.Rules       // nil except in a test's cluster
 	Presence   *presence.Reporter // nil except in a test's cluster
-	// AwaitUploads is archiver.Archiver.AwaitUploads.
+	// AwaitUploads is remote.Storage.AwaitUploads.
 	AwaitUploads func(context.Context, []*replica.Partition)
-	// DescribeBackup is archiver.Archiver.Describe.
+	// DescribeBackup is remote.Storage.Describe.
 	DescribeBackup func(ctx context.Context, topics []string) protocol.DescribeClusterResponseBackupStatus
 	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.
 	CheckHealth func(context.Context) (*health.Report, error)

@@ -2,7 +2,7 @@ package config
 
 import "github.com/travisjeffery/jocko/internal/base/preview"
 
-// Jocko-specific keys of the online backup. See package archiver.
+// Jocko-specific keys of the online backup. See package remote.
 var (
 	RemoteStorageURL = Text{declare(Brokers, Key{
 		Name: "remote.storage.url", Type: TypeString, Null: true, Importance: High, JockoOnly: true,

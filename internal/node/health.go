@@ -37,7 +37,7 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 
 // listServiceFaults returns the faults of the Kafka listeners, and the broker's own.
 func (n *Node) listServiceFaults() []health.Fault {
-	faults := slices.Concat(n.broker.Faults(), n.registry.Faults(), n.mirrors.Faults(), n.archiver.Faults(), n.sharePartitions.Faults(),
+	faults := slices.Concat(n.broker.Faults(), n.registry.Faults(), n.mirrors.Faults(), n.remoteStorage.Faults(), n.sharePartitions.Faults(),
 		n.listRetentionHold(), n.listClockFault())
 	if declared := n.provisionFaults.Load(); declared != nil {
 		faults = append(faults, *declared...)

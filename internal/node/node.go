@@ -38,7 +38,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/partition/replication"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
-	"github.com/travisjeffery/jocko/internal/remote/archiver"
+	"github.com/travisjeffery/jocko/internal/remote"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 	"github.com/travisjeffery/jocko/internal/security/quota"
 	"github.com/travisjeffery/jocko/internal/security/tenant"
@@ -93,7 +93,7 @@ type Node struct {
 	sharePartitions  *sharepartition.Manager
 	registry         *registry.Registry
 	mirrors          *mirror.Manager
-	archiver         *archiver.Archiver
+	remoteStorage    *remote.Storage
 	registryEndpoint *registryEndpoint // nil unless the schema registry is enabled
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up

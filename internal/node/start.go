@@ -182,9 +182,9 @@ func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 // build creates the components that follow the metadata. Replicas follow it only after registration.
 func (n *Node) build(comps *components) {
 	logger := n.env.Logger
-	remote := remotelog.New(func() (bucket.Store, error) { return n.archiver.OwnBucket() }, n.env.Memory, logger)
+	remoteLog := remotelog.New(func() (bucket.Store, error) { return n.remoteStorage.OwnBucket() }, n.env.Memory, logger)
 	options := replica.Options{
-		Store: n.store, Dirs: n.dirs, Remote: remote, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
+		Store: n.store, Dirs: n.dirs, Remote: remoteLog, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
 		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
 		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
 	}
@@ -236,7 +236,7 @@ func (n *Node) build(comps *components) {
 	n.registry = n.newRegistry()
 	topiccopy.RegisterOffsets(n.transport, n.store, n.groups)
 	n.mirrors = n.newMirrors()
-	n.archiver = n.newArchiver(remote)
+	n.remoteStorage = n.newRemoteStorage(remoteLog)
 	monitor := n.newHealthMonitor()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
@@ -248,7 +248,7 @@ func (n *Node) build(comps *components) {
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history, Registry: n.registry,
 		Authorizer: n.authorizer, FaultRules: n.env.Faults, Presence: n.env.Presence,
-		DescribeBackup: n.archiver.Describe, AwaitUploads: n.archiver.AwaitUploads,
+		DescribeBackup: n.remoteStorage.Describe, AwaitUploads: n.remoteStorage.AwaitUploads,
 		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
@@ -272,7 +272,7 @@ func (n *Node) build(comps *components) {
 	n.store.Subscribe(n.shares.Apply)
 	n.store.Subscribe(n.registry.Apply)
 	n.store.Subscribe(n.mirrors.Apply)
-	n.store.Subscribe(n.archiver.Apply)
+	n.store.Subscribe(n.remoteStorage.Apply)
 	if n.peers != nil {
 		n.store.Subscribe(func(_, next *metadata.Image, _ *metadata.Delta) { n.rejoin.apply(next, n.store.Self()) })
 	}
@@ -362,7 +362,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		comps.add("schema registry endpoint", n.registryEndpoint.Run, nil)
 	}
 	comps.add("mirrors", n.mirrors.Run, nil)
-	comps.add("backup", n.archiver.Run, nil)
+	comps.add("backup", n.remoteStorage.Run, nil)
 	comps.add("history", n.history.Run, nil)
 	comps.add("leadership", nil, n.leave)
 	comps.add("declared resources", watchDeclared, nil)

@@ -2,8 +2,12 @@ package timing
 
 import (
 	"context"
+	"math"
 	"time"
 )
+
+// Forever is the timeout of a wait that only a notification or a context ends.
+const Forever = time.Duration(math.MaxInt64)
 
 // A Signal wakes up one goroutine. Notifications coalesce.
 type Signal chan struct{}

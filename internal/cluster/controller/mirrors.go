@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Packages mirror and archiver make their decisions on the active controller's node. They call the methods in this file directly,
+// Package mirror and the packages in remote make their decisions on the active controller's node. They call the methods in this file directly,
 // so they fail once that node is deposed.
 
 // ManageMirror sends an operator's request to the active controller's node. Every failure is a response.

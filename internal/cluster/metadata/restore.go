@@ -7,7 +7,7 @@ import (
 )
 
 // A RestoreState says how far the restore of a topic from an online backup has come. The topic's RestoreRecord stores the state.
-// Only the active controller changes it, with the transitions in archiver/restore_state.go.
+// Only the active controller changes it, with the transitions in remote/restore/state.go.
 type RestoreState int8
 
 const (

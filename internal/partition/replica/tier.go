@@ -187,7 +187,7 @@ type requestedStart struct {
 }
 
 // advanceStartLocked deletes the records below an offset. For a tiered partition, it only records the request. Package
-// archiver finds the request with RequestedStart, and has the controller commit it.
+// upload.Uploader finds the request with RequestedStart, and has the controller commit it.
 func (p *Partition) advanceStartLocked(offset record.Offset) error {
 	// The request is also recorded if the partition is not tiered, because a chain with the old start may be just about to be committed.
 	if offset > p.RequestedStart(p.state.Epoch) {

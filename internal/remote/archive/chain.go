@@ -11,6 +11,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -228,6 +229,12 @@ const reasonMissing = "is missing"
 func (e *CorruptError) IsMissing() bool { return e.Reason == reasonMissing }
 
 func (e *CorruptError) Error() string { return fmt.Sprintf("object %s %s", e.Key, e.Reason) }
+
+// IsCorrupt reports whether an error is about a missing or corrupt object.
+func IsCorrupt(err error) bool {
+	_, ok := errors.AsType[*CorruptError](err)
+	return ok
+}
 
 // NewMissingError returns the *CorruptError for an object that is not listed, given its end and its ID. If the ID is 0, the object is
 // only known to have the offset end-1.

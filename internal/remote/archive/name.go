@@ -109,3 +109,6 @@ func listNames(ctx context.Context, store bucket.Store, dir, after string) (name
 	}
 	return names, nil
 }
+
+// FormatSeconds formats a time in Unix ms for a message. Unlike Name.FormatTime, it omits the milliseconds.
+func FormatSeconds(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }

@@ -21,7 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-// Package archiver tests what clients read. These tests cover the cache, with a store that has latency.
+// Package remote tests what clients read. These tests cover the cache, with a store that has latency.
 
 const (
 	latency   = 50 * time.Millisecond

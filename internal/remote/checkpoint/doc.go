@@ -1,0 +1,17 @@
+// Package checkpoint writes the checkpoints of the online backup, and deletes what has expired. It acts only on the active controller's
+// node. Read docs/internals/backup-and-tiering.md first: it defines the terms checkpoint, round and cut, and has a worked example.
+//
+//   - The Checkpointer runs a round in each interval, and a final round before a topic is deleted. It also reports the backup's status,
+//     and serves `jocko backup checkpoint`, `reset` and `expire`.
+//   - A round takes a cut, has the leaders upload up to that cut, commits their positions, and writes a checkpoint.
+//   - A cut has the positions of all partitions and groups at one moment.
+//   - The collector deletes expired checkpoints, and the objects that no remaining checkpoint needs.
+//
+// Package upload has the leaders' side of a round, and package archive defines what a checkpoint contains.
+//
+// Invariants:
+//
+//   - A checkpoint has nothing that happened after its time. Its topics are from one moment, except those that it marks as inexact.
+//   - A checkpoint is claimed in the metadata log before it is written.
+//   - Only the collector deletes from the bucket, and it deletes nothing that a retained or future checkpoint needs.
+package checkpoint

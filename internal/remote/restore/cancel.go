@@ -1,0 +1,39 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// Cancel deletes the named topics that are loading or, without names, all of them. No client has seen their records,
+// so delete.topic.enable does not apply. Cancel fails and deletes nothing if a named topic is not being restored.
+func (r *Restorer) Cancel(ctx context.Context, names []string, isDryRun bool) (*Result, error) {
+	res := new(Result)
+	completing := completingWith(ctx, func(*metadata.Image) Result { return *res })
+	err := r.opts.Controller.UpdateBackup(completing, func(img *metadata.Image) (records []metadata.Record, _ error) {
+		isNamed := make(map[string]bool)
+		for _, name := range names {
+			if t := img.Topic(name); t == nil || !img.IsRestoring(t.ID) {
+				return nil, fmt.Errorf("topic %s is not being restored", name)
+			}
+			isNamed[name] = true
+		}
+		for _, r := range listLoading(img) {
+			if t := img.TopicByID(r.TopicId); len(names) == 0 || isNamed[t.Name] {
+				res.Topics = append(res.Topics, restoredTopic{Name: t.Name, State: stateCanceled, Checkpoint: r.Checkpoint, PartitionCount: int32(len(t.Partitions))})
+				records = append(records, &protocol.RemoveTopicRecord{TopicId: t.ID})
+			}
+		}
+		if isDryRun {
+			return nil, nil
+		}
+		return records, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return res, nil
+}

@@ -1,0 +1,62 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
+	"github.com/travisjeffery/jocko/internal/remote/transfer"
+)
+
+// This file checks a plan against the cluster's limits, policies and free space.
+
+// checkAccepted adds a blocker for each topic that the cluster's limits or policies reject. It commits nothing, but must run
+// on the controller's goroutine. Small chunks keep that goroutine available for elections.
+func (p *plan) checkAccepted(ctx context.Context) error {
+	for chunk := range slices.Chunk(p.listTargets(stateNew), transfer.MaxConcurrent) {
+		err := remotemeta.CommitEach(ctx, p.opts.Controller, chunk, func(img *metadata.Image, t *target) []metadata.Record {
+			_, err := p.decideTopic(img, t)
+			if err == nil {
+				return nil
+			}
+			reason := "this cluster rejects the topic: " + protocol.Detail(err)
+			if len(t.Retention) > 0 && strings.Contains(reason, "retention") {
+				reason += " (a restore makes the retention unlimited, unless you add --original-retention)"
+			}
+			p.blockers.Add(t.Name, reason)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSpace adds a blocker if the topics that are not tiered would not fit on the disks. The sizes are estimates, so
+// --ignore-space turns the blocker into a note.
+func (p *plan) checkSpace(ctx context.Context) {
+	var required int64
+	for _, t := range p.listTargets(stateNew) {
+		if !t.isTiered {
+			required += t.Bytes * int64(t.replicas)
+		}
+	}
+	available, err := topiccopy.MeasureSpace(ctx, p.img, p.opts.Nodes)
+	sizes := fmt.Sprintf("the replicas need about %s, and the brokers can accept %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
+	switch {
+	case err != nil:
+		p.note("%v", err)
+	case required > available && !p.req.IgnoreSpace:
+		p.response.Blockers = append(p.response.Blockers, "the restore does not fit: "+sizes+
+			"; --ignore-space restores anyway, but the disks may then fill up, or the brokers may delete other topics' records early")
+	case required > available:
+		p.note("the restore may fill the disks: %s", sizes)
+	}
+}

@@ -1,0 +1,66 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/remote/access"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
+	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
+)
+
+// maxListedDeletions bounds the deleted topics that List returns, because each costs a request to the bucket.
+const maxListedDeletions = 200
+
+// List returns the checkpoints of the cluster's own backup, and the deleted topics that it can restore, both newest first. It serves
+// the console, which cannot read the bucket itself. List fails with the errors of the store.
+func (r *Restorer) List(ctx context.Context) (*Result, error) {
+	store, err := r.opts.Buckets.Own()
+	if err != nil {
+		return nil, err
+	}
+	backups, err := archive.ListBackups(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	img := r.opts.Store.Image()
+	res := &Result{BackupId: remotemeta.OwnBackupID(img)}
+	i := slices.IndexFunc(backups, func(b *archive.Backup) bool { return b.ID == res.BackupId })
+	if i < 0 { // The first checkpoint has not been written yet.
+		return res, nil
+	}
+	own := backups[i]
+	own.Checkpoints = slices.DeleteFunc(own.Checkpoints, func(n archive.Name) bool { return access.IsForeign(img.Backup(), n) })
+	if len(own.Checkpoints) == 0 { // A clone of this cluster has written all of them, which the status reports.
+		return res, nil
+	}
+	for _, n := range slices.Backward(own.Checkpoints) {
+		res.Checkpoints = append(res.Checkpoints, describeName(n))
+	}
+	newest, err := own.Read(ctx, archive.AnyNumber, archive.AnyTime)
+	if err != nil {
+		return nil, err
+	}
+
+	deleted := slices.DeleteFunc(own.ListSources(newest), func(s archive.Source) bool { return img.TopicByID(s.TopicID()) != nil })
+	if len(deleted) > maxListedDeletions {
+		deleted = deleted[:maxListedDeletions]
+		res.Notes = append(res.Notes, "the backup has more deleted topics than are listed here; `jocko backup list` shows all of them")
+	}
+	own.Prefetch(ctx, deleted)
+	for _, s := range deleted {
+		v, err := own.ReadSource(ctx, s)
+		switch {
+		case archive.IsCorrupt(err):
+			res.Notes = append(res.Notes, err.Error())
+		case err != nil:
+			return nil, err
+		case v.Topic != nil:
+			t := describeVersion(v, v.Topic.Name, stateDeleted)
+			t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(v))
+			res.Topics = append(res.Topics, t)
+		}
+	}
+	return res, nil
+}

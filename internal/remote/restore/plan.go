@@ -1,0 +1,190 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
+	"github.com/travisjeffery/jocko/internal/registry"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
+)
+
+// A plan is what the controller decides for one request to restore. The whole request is checked first, without changing anything.
+// The plan is executed only if it has no blockers and is not a dry run.
+type plan struct {
+	opts      *Options
+	inspector inspector
+	req       *Request
+	// img is the metadata at the start of the planning. execute checks its assumptions again in the latest image.
+	img *metadata.Image
+	// defaults has this cluster's defaults of topic configs.
+	defaults config.Map
+	// backupID names the chosen backup.
+	backupID string
+	// checkpoint is the chosen checkpoint. A topic that was deleted before it comes from an earlier one; see target.version.
+	checkpoint *archive.Checkpoint
+	// checkpoints has all checkpoints of the chosen backup, oldest first.
+	checkpoints []archive.Name
+	targets     []*target
+	// settings has the records of the ACLs, quotas and group configs to create.
+	settings []metadata.Record
+
+	// response is what the operator receives. Blockers and notes about the whole request go directly into it.
+	response Result
+	// A blocker prevents the restore, and a note only informs the operator. These two collect the ones about single topics, groups
+	// and ACLs, so that subjects with the same text share one line of the response.
+	blockers, notes health.Findings
+}
+
+// A target is one topic of a plan.
+type target struct {
+	// restoredTopic is the target's entry in the response. Its Name is the name in this cluster.
+	restoredTopic
+	// version is the topic in the backup.
+	version archive.TopicVersion
+	// local is the topic that already has the name in this cluster, or nil.
+	local *metadata.Topic
+	// mayReplace means that the request has --replace, and that local can be replaced.
+	mayReplace bool
+
+	// The restored topic gets these overrides and this replication factor. isTiered follows from the overrides.
+	configs  config.Map
+	replicas int
+	isTiered bool
+}
+
+// Restore plans a request and, unless it is a dry run, begins the restore. It does not wait for the records. If the
+// execution fails halfway, Restore returns the plan's result together with the error, and the request can be repeated.
+func (r *Restorer) Restore(ctx context.Context, req *Request, isDryRun bool) (*Result, error) {
+	if req.NewName != "" && len(req.Topics) != 1 {
+		return nil, errors.New("a restore under a new name (--as) requires exactly one topic")
+	}
+	if req.Replace && len(req.Topics) == 0 {
+		return nil, errors.New("a restore can replace only the topics that you name: use --replace with --topic")
+	}
+	store, err := r.opts.Buckets.OpenSource(req.Url)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	if err := r.opts.Planning.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer r.opts.Planning.Release(1)
+
+	img := r.opts.Store.Image()
+	p := &plan{
+		opts: r.opts, inspector: r.inspector, req: req, img: img, defaults: topiccopy.ListDefaults(r.opts.Config(img)),
+		blockers: health.Findings{}, notes: health.Findings{},
+	}
+	if err := p.selectTopics(ctx, store); err != nil {
+		return nil, fmt.Errorf("node %d: %w", r.opts.Store.Self(), err)
+	}
+	p.checkExisting(ctx)
+	if err := p.checkAccepted(ctx); err != nil {
+		return nil, err
+	}
+	p.checkSpace(ctx)
+	p.planSettings()
+	p.planApplications(ctx)
+	p.suggestExactCheckpoint()
+	if p.restoresAll() && len(p.targets) == 0 && len(p.settings) == 0 {
+		p.blockers.Add("backup "+p.backupID, "the checkpoint has no topics: see "+p.formatCommand("list"))
+	}
+
+	p.response.BackupId = p.backupID
+	for _, t := range p.targets {
+		p.response.Topics = append(p.response.Topics, t.restoredTopic)
+	}
+	p.response.Blockers = append(p.response.Blockers, p.blockers.Lines()...)
+	p.response.Notes = append(p.notes.Lines(), p.response.Notes...)
+	if isDryRun || len(p.response.Blockers) > 0 {
+		return &p.response, nil
+	}
+	return &p.response, p.execute(ctx)
+}
+
+// note adds a note about the whole request.
+func (p *plan) note(format string, args ...any) {
+	p.response.Notes = append(p.response.Notes, fmt.Sprintf(format, args...))
+}
+
+// formatCommand returns a jocko backup command for a message. The command reads the same bucket as the request.
+func (p *plan) formatCommand(subcommand string, flags ...string) string {
+	words := []string{"jocko", "backup", subcommand}
+	if p.req.Url != "" { // The URL is quoted for the shell, because its query may contain ? and &.
+		words = append(words, "'"+strings.ReplaceAll(p.req.Url, "'", `'\''`)+"'")
+	}
+	return "`" + strings.Join(append(words, flags...), " ") + "`"
+}
+
+// formatCancelCommand returns the command that ends the restore of one topic.
+func formatCancelCommand(topic string) string {
+	return "`jocko backup restore --cancel --topic " + topic + "`"
+}
+
+// formatExportCommand returns the command that prints the settings of the checkpoint that the request restores.
+func (p *plan) formatExportCommand() string {
+	return p.formatCommand("export", "--backup", p.backupID, "--at", fmt.Sprint(p.checkpoint.Name.Number))
+}
+
+// add adds a target for a topic of the backup, and notes what the backup lacks of that topic.
+func (p *plan) add(v archive.TopicVersion) {
+	name := cmp.Or(p.req.NewName, v.Topic.Name)
+	t := &target{version: v, local: p.img.Topic(name), restoredTopic: describeVersion(v, name, stateNew)}
+	t.mayReplace = p.req.Replace && t.local != nil && p.findReplacementObstacle(t) == ""
+	replacesSchemas := name == registry.Topic && v.Topic.Name != registry.Topic
+	if metadata.IsInternal(name) || replacesSchemas {
+		p.blockers.Add(name, "that name is reserved for an internal topic: choose another name with --as")
+	}
+	p.chooseConfigs(t)
+	p.chooseTiering(t)
+	p.chooseReplicas(t)
+	p.targets = append(p.targets, t)
+
+	if atMs := v.Checkpoint.Name.Time.UnixMilli(); atMs > p.response.TimeMs { // The response names the newest checkpoint of any target.
+		p.response.Checkpoint = t.Checkpoint
+		p.response.TimeMs = atMs
+	}
+	switch t.CompleteMs {
+	case v.Checkpoint.CutMs: // The topic is complete.
+	case 0:
+		t.Inexact = "the topic's first upload had not finished, so the topic may lack records of any age"
+	default:
+		t.Inexact = "a partition was unavailable or its upload was behind, so the topic may lack records from " + archive.FormatSeconds(t.CompleteMs) + " on"
+	}
+
+	// An operator who names a deleted topic without --at expects all of its records.
+	hasLeftBackup := v.Checkpoint != p.checkpoint || p.isOwnBackup() && !p.hasTopic(v.Topic.ID)
+	if hasLeftBackup && !p.restoresAll() && !p.hasPointInTime() {
+		t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(v))
+	}
+}
+
+// suggestExactCheckpoint notes the last exact checkpoint, if the request restores an inexact topic from the chosen one.
+func (p *plan) suggestExactCheckpoint() {
+	isAffected := func(t *target) bool {
+		return t.State == stateNew && t.Inexact != "" && t.version.Checkpoint == p.checkpoint
+	}
+	if !slices.ContainsFunc(p.targets, isAffected) {
+		return
+	}
+	for _, n := range slices.Backward(p.checkpoints) {
+		if n.Number < p.checkpoint.Name.Number && !n.IsInexact {
+			p.note("the last exact checkpoint is from %s; --at %d selects it", n.FormatTime(), n.Number)
+			return
+		}
+	}
+}
+
+// listTargets returns a new slice with the targets that are in a state, such as stateNew.
+func (p *plan) listTargets(state string) []*target {
+	return slices.DeleteFunc(slices.Clone(p.targets), func(t *target) bool { return t.State != state })
+}

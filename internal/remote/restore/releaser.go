@@ -1,0 +1,203 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry"
+	"github.com/travisjeffery/jocko/internal/remote/archive"
+	"github.com/travisjeffery/jocko/internal/remote/failure"
+	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
+	"github.com/travisjeffery/jocko/internal/remote/transfer"
+)
+
+// A releaser ends restores, while its node is the active controller. When all leaders of a topic have loaded their partitions, it
+// stores the topic's group offsets, and then shows the topic to clients. In the other order, a consumer would find no offset.
+type releaser struct {
+	opts      *Options
+	stores    *storeCache
+	inspector inspector
+	// changed wakes run when a RestoreRecord has changed.
+	changed timing.Signal
+	failure failure.Tracker
+	// cache has the topics of the checkpoints that are being restored, for their group offsets. Only run's goroutine uses it.
+	cache map[checkpointID]map[metadata.TopicID]*archive.Topic
+}
+
+type checkpointID struct {
+	backup string
+	number int64
+	// finalKey is RestoreRecord.FinalKey.
+	finalKey string
+}
+
+// run polls the restores until ctx ends, and sleeps while there are none. On a node that is not the active controller, it only waits to
+// take over.
+func (r *releaser) run(ctx context.Context) {
+	var backoff time.Duration
+	for ctx.Err() == nil {
+		img := r.opts.Store.Image()
+		hasRestores := len(listReserved(img))+len(listLoading(img)) > 0
+		var err error
+		isController := r.opts.ActiveController() == r.opts.Store.Self()
+		if hasRestores && isController {
+			err = cmp.Or(r.cancelReservations(ctx), r.releaseComplete(ctx))
+		} else {
+			clear(r.cache)
+		}
+		if r.failure.Update(err) {
+			r.opts.Logger.Warn("cannot complete restore; retrying", "error", err)
+		}
+
+		switch {
+		case !hasRestores:
+			r.changed.Wait(ctx, timing.Forever)
+		case err != nil:
+			backoff = failure.Backoff.Next(backoff)
+			r.changed.Wait(ctx, backoff)
+		default:
+			backoff = 0
+			timing.Sleep(ctx, restorePollInterval)
+		}
+	}
+}
+
+// cancelReservations shows the topics again that a failed request has left reserved. A request holds Options.Planning for as long as
+// it needs its reservations, so every reservation that exists while that lock is free has been abandoned.
+func (r *releaser) cancelReservations(ctx context.Context) error {
+	if !r.opts.Planning.TryAcquire(1) {
+		return nil
+	}
+	defer r.opts.Planning.Release(1)
+	return remotemeta.CommitEach(ctx, r.opts.Controller, listReserved(r.opts.Store.Image()), func(img *metadata.Image, reserved *protocol.RestoreRecord) []metadata.Record {
+		if img.RestoreState(reserved.TopicId) != metadata.RestoreReserved {
+			return nil
+		}
+		return []metadata.Record{cancelReservation(img, reserved.TopicId)}
+	})
+}
+
+// releaseComplete releases the topics whose partitions are all complete. A checkpoint that cannot be read holds back only
+// its own topics.
+func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
+	in := r.inspector.inspectRestores(ctx, r.opts.Store.Image())
+	// Consumers could not decode the other topics without the schemas, so those topics wait. They do not wait for schemas that have
+	// stopped at a corrupt object, which could take forever.
+	schemas := in.img.Topic(registry.Topic)
+	areSchemasPending := schemas != nil && in.img.IsRestoring(schemas.ID) && !in.all(schemas.ID, hasEnded)
+	if areSchemasPending {
+		return nil
+	}
+
+	var complete []*protocol.RestoreRecord
+	saved := make(map[metadata.TopicID]*archive.Topic)
+	for _, restore := range listLoading(in.img) {
+		if !in.all(restore.TopicId, isComplete) {
+			continue
+		}
+		t, err := r.readTopic(ctx, restore)
+		if err == nil {
+			saved[restore.TopicId] = t
+			complete = append(complete, restore)
+		}
+		firstErr = cmp.Or(firstErr, err)
+	}
+	return cmp.Or(firstErr, transfer.ForEach(ctx, complete, func(ctx context.Context, restore *protocol.RestoreRecord) error {
+		if err := r.storeOffsets(ctx, in, restore, saved[restore.TopicId]); err != nil {
+			return err
+		}
+		return r.release(ctx, in, *restore)
+	}))
+}
+
+// readTopic returns the source of a restore as its checkpoint has it.
+func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecord) (*archive.Topic, error) {
+	id := checkpointID{restore.BackupId, restore.Checkpoint, restore.FinalKey}
+	if r.cache[id] == nil {
+		store, err := r.stores.open(restore.Url)
+		if err != nil {
+			return nil, err
+		}
+		name, err := findCheckpoint(ctx, store, restore, r.opts.Store.Self())
+		if err != nil {
+			return nil, err
+		}
+		c, err := archive.ReadCheckpoint(ctx, store, name)
+		if err != nil {
+			return nil, err
+		}
+		r.cache[id] = c.TopicsByID()
+	}
+	if t := r.cache[id][restore.SourceTopicId]; t != nil {
+		return t, nil
+	}
+	return nil, fmt.Errorf("checkpoint %d of backup %s no longer has the topic with the ID %s, so the topic's group offsets are unknown: "+
+		"repeat your command with --cancel, and then start the restore again", id.number, id.backup, restore.SourceTopicId)
+}
+
+// storeOffsets stores an offset in every partition for each group that had one in the topic. It moves offsets into the
+// restored range, and uses the log start offset where the group had none. A group without a valid offset would apply
+// auto.offset.reset, and might skip records.
+func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *protocol.RestoreRecord, saved *archive.Topic) error {
+	t := in.img.TopicByID(restore.TopicId)
+	if len(saved.Groups) > 0 && r.opts.Store.Image().Topic(group.Topic) == nil {
+		if err := r.opts.CreateOffsetsTopic(ctx); err != nil {
+			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden from clients: %w", group.Topic, t.Name, err)
+		}
+	}
+
+	return transfer.ForEach(ctx, slices.Collect(maps.Keys(saved.Groups)), func(ctx context.Context, id string) error {
+		var offsets []protocol.CopyGroupOffsetsRequestOffset
+		for _, p := range remotemeta.ListPartitions(t) {
+			offsets = append(offsets, protocol.CopyGroupOffsetsRequestOffset{
+				Topic: t.Name, TopicId: t.ID, Partition: p.Partition, CommittedOffset: in.partitions[p].Start,
+			})
+		}
+		for _, o := range saved.Groups[id] {
+			if o.Partition >= 0 && int(o.Partition) < len(offsets) {
+				to := &offsets[o.Partition]
+				to.CommittedOffset = max(to.CommittedOffset, min(o.Offset, findSource(restore, o.Partition).Range().End))
+				to.Metadata = string(o.Metadata)
+			}
+		}
+
+		const offsetsPerRequest = 200 // That many offsets fit in one batch, even with 4 KiB of metadata each.
+		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
+			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
+			if _, err := topiccopy.SendOffsets(ctx, r.opts.Store, r.opts.Nodes, req); err != nil {
+				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", id, t.Name, err)
+			}
+		}
+		return nil
+	})
+}
+
+// release moves a topic to metadata.RestoreDone, unless the inspection that found it complete is outdated.
+func (r *releaser) release(ctx context.Context, in *inspection, restore protocol.RestoreRecord) error {
+	t := in.img.TopicByID(restore.TopicId)
+	var lostOffsets int64
+	for _, id := range remotemeta.ListPartitions(t) {
+		wanted := findSource(&restore, id.Partition).Range()
+		lostOffsets += max(min(in.partitions[id].Start, wanted.End)-wanted.First, 0)
+	}
+
+	err := r.opts.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
+		if !in.holdsIn(img, t.ID) {
+			return nil, fmt.Errorf("topic %s was deleted or got a new leader while its restore was being completed; the controller checks it again", t.Name)
+		}
+		return []metadata.Record{finishLoading(restore, lostOffsets, r.opts.Now())}, nil
+	})
+	if err == nil {
+		r.opts.Changes.Info("topic restored", "topic", t.Name, "backup", restore.BackupId, "checkpoint", restore.Checkpoint, "lost_offsets", lostOffsets)
+	}
+	return err
+}
