@@ -43,22 +43,20 @@ func (r *Restorer) List(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 
-	deleted := slices.DeleteFunc(own.ListSources(newest), func(s archive.Source) bool { return img.TopicByID(s.TopicID()) != nil })
-	if len(deleted) > maxListedDeletions {
-		deleted = deleted[:maxListedDeletions]
+	isDeleted := func(s archive.Source) bool { return img.TopicByID(s.TopicID()) == nil }
+	deleted, isTruncated := own.ListTopics(ctx, newest, isDeleted, maxListedDeletions)
+	if isTruncated {
 		res.Notes = append(res.Notes, "the backup has more deleted topics than are listed here; `jocko backup list` shows all of them")
 	}
-	own.Prefetch(ctx, deleted)
-	for _, s := range deleted {
-		v, err := own.ReadSource(ctx, s)
+	for listed := range deleted {
 		switch {
-		case archive.IsCorrupt(err):
-			res.Notes = append(res.Notes, err.Error())
-		case err != nil:
-			return nil, err
-		case v.Topic != nil:
-			t := describeVersion(v, v.Topic.Name, stateDeleted)
-			t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(v))
+		case archive.IsCorrupt(listed.Err):
+			res.Notes = append(res.Notes, listed.Err.Error())
+		case listed.Err != nil:
+			return nil, listed.Err
+		default:
+			t := describeVersion(listed.TopicVersion, listed.Topic.Name, stateDeleted)
+			t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(listed.TopicVersion))
 			res.Topics = append(res.Topics, t)
 		}
 	}

@@ -73,12 +73,12 @@ func (p *plan) selectAll(ctx context.Context, backup *archive.Backup) {
 	}
 
 	// The other topics are from the checkpoint's moment, so a topic that was deleted later is restored from that moment too.
-	deletedLater := slices.DeleteFunc(backup.ListSources(p.checkpoint), func(s archive.Source) bool {
-		return !s.Checkpoint.IsFinal() || s.Checkpoint.Time.Before(p.checkpoint.Name.Time)
-	})
-	backup.Prefetch(ctx, deletedLater)
-	for _, s := range deletedLater {
-		if v, _ := backup.ReadSource(ctx, s); v.Topic != nil { // The restore does not need that checkpoint, so its errors do not matter.
+	isDeletedLater := func(s archive.Source) bool {
+		return s.Checkpoint.IsFinal() && !s.Checkpoint.Time.Before(p.checkpoint.Name.Time)
+	}
+	deletedLater, _ := backup.ListTopics(ctx, p.checkpoint, isDeletedLater, archive.NoLimit)
+	for v := range deletedLater {
+		if v.Err == nil { // The restore does not need that checkpoint, so its errors do not matter.
 			p.notes.Add(v.Topic.Name, "a topic of this name was deleted after the checkpoint; "+
 				"--all omits the records that it received after the checkpoint, and --topic restores them")
 		}

@@ -36,14 +36,12 @@ func ListVersions(ctx context.Context, b *archive.Backup, c *archive.Checkpoint,
 		}
 	}
 
-	sources = slices.DeleteFunc(sources, func(s archive.Source) bool { return !isWanted(s) || s.Checkpoint == c.Name })
-	b.Prefetch(ctx, sources)
-	for _, s := range sources {
-		v, readErr := b.ReadSource(ctx, s)
-		if readErr != nil {
-			err = errors.Join(err, fmt.Errorf("topic %s: %w", s.TopicID(), readErr))
-		} else if v.Topic != nil {
-			versions = append(versions, v)
+	others, _ := b.ListTopics(ctx, c, func(s archive.Source) bool { return isWanted(s) && s.Checkpoint != c.Name }, archive.NoLimit)
+	for t := range others {
+		if t.Err != nil {
+			err = errors.Join(err, fmt.Errorf("topic %s: %w", t.ID, t.Err))
+		} else {
+			versions = append(versions, t.TopicVersion)
 		}
 	}
 	return versions, err

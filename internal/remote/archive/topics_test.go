@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -56,5 +57,25 @@ func TestFinalCheckpointIsSourceWhileTopicIsClosed(t *testing.T) {
 				t.Errorf("the source is %s, want final=%v", got.Key(), test.wantFinal)
 			}
 		})
+	}
+}
+
+func TestListTopicsReturnsTheNewestThatAreSelected(t *testing.T) {
+	b := &Backup{cache: make(map[string]*Checkpoint)}
+	for i, name := range []string{"oldest", "older", "newer", "skipped"} {
+		topic := &Topic{Name: name, ID: TopicID{UUID: protocol.UUID{byte(i + 1)}}}
+		final := Name{Number: 1, Time: time.UnixMilli(1e12 + int64(i)).UTC(), Final: NewFinalTopic(topic.ID.UUID, name)}
+		b.Finals = append(b.Finals, final)
+		b.cache[final.Key()] = &Checkpoint{Name: final, Topics: []*Topic{topic}}
+	}
+	for limit, want := range map[int][]string{2: {"newer", "older"}, 3: {"newer", "older", "oldest"}} {
+		topics, isTruncated := b.ListTopics(t.Context(), new(Checkpoint), func(s Source) bool { return !s.Matches("skipped") }, limit)
+		var got []string
+		for listed := range topics {
+			got = append(got, listed.Topic.Name)
+		}
+		if wantTruncated := limit == 2; !slices.Equal(got, want) || isTruncated != wantTruncated {
+			t.Errorf("with the limit %d: got %v and truncated=%v, want %v and %v", limit, got, isTruncated, want, wantTruncated)
+		}
 	}
 }
