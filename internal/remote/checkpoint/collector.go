@@ -330,7 +330,8 @@ func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 		return remotemeta.RecordProgress(check.partition, next)
 	})
 	if err == nil && len(brokenNames) > 0 {
-		c.opts.Logger.Warn("objects of the backup are missing; uploading their partitions again", "partitions", health.Abbreviate(brokenNames, failure.MaxNames))
+		c.opts.Logger.Warn("objects of the backup are missing; uploading their partitions again",
+			"partitions", health.Abbreviate(brokenNames, failure.MaxNames))
 	}
 	return err
 }

@@ -23,7 +23,9 @@ func (c *Checkpointer) Reset(ctx context.Context, isDryRun bool) (*Result, error
 		return &Result{BackupId: remotemeta.OwnBackupID(c.opts.Store.Image())}, nil
 	}
 	completing := completingWith(ctx, func(img *metadata.Image) Result {
-		return Result{BackupId: remotemeta.OwnBackupID(img), Blockers: []string{"the controller changed before it wrote the first checkpoint; the new controller writes it, so do not repeat the reset"}}
+		return Result{BackupId: remotemeta.OwnBackupID(img), Blockers: []string{
+			"the controller changed before it wrote the first checkpoint; the new controller writes it, so do not repeat the reset",
+		}}
 	})
 	if err := c.opts.Controller.UpdateBackup(completing, c.decideNewBackup); err != nil {
 		return nil, err

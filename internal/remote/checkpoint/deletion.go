@@ -80,7 +80,8 @@ func (c *Checkpointer) BeforeDeletion(ctx context.Context, topics []metadata.Top
 		for _, id := range unsaved {
 			names = append(names, img.TopicByID(id).Name)
 		}
-		c.opts.Logger.Warn("deleting topics whose last records may not be in the backup", "topics", health.Abbreviate(names, failure.MaxNames), "error", err)
+		c.opts.Logger.Warn("deleting topics whose last records may not be in the backup",
+			"topics", health.Abbreviate(names, failure.MaxNames), "error", err)
 	}
 	return unsaved
 }

@@ -32,7 +32,10 @@ const minAlertAge = 30 * time.Second
 
 // Describe returns the status of the backup. It needs neither the bucket nor the controller, and does not block.
 func (c *Checkpointer) Describe(img *metadata.Image) Status {
-	s := Status{Url: bucket.Redact(c.opts.Buckets.URL()), State: StateOff, IntervalMs: c.opts.interval().Milliseconds(), RetentionMs: c.opts.retention().Milliseconds()}
+	s := Status{
+		Url: bucket.Redact(c.opts.Buckets.URL()), State: StateOff,
+		IntervalMs: c.opts.interval().Milliseconds(), RetentionMs: c.opts.retention().Milliseconds(),
+	}
 	if c.opts.Buckets.URL() == "" {
 		if b := img.Backup(); b != nil && timing.WaitedMs(c.opts.Now().UnixMilli(), b.TimeMs) < 2*b.IntervalMs {
 			s.Problem = fmt.Sprintf("node %d has no %s, although the cluster has recently written a checkpoint; "+

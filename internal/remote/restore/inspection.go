@@ -53,7 +53,9 @@ func (r *Restorer) inspectPartition(img *metadata.Image, id partitionID) (p prot
 	// The download is read before the log, so that a partition that is reported as complete has its final bounds.
 	if d := r.downloader.listDownloads()[id]; d.isCurrent(img) {
 		problem := d.findProblem()
-		p = protocol.InspectRestoreResponsePartition{IsComplete: d.isComplete.Load(), Problem: failure.Describe(problem), IsCorrupt: archive.IsCorrupt(problem)}
+		p = protocol.InspectRestoreResponsePartition{
+			IsComplete: d.isComplete.Load(), Problem: failure.Describe(problem), IsCorrupt: archive.IsCorrupt(problem),
+		}
 	}
 	start, end, err := local.BoundsAsLeader(remotemeta.FindPartition(img, id).LeaderEpoch) // This waits for an append in progress.
 	p.TopicId, p.Partition = id.TopicId, id.Partition

@@ -158,7 +158,8 @@ func (p *plan) add(v archive.TopicVersion) {
 	case 0:
 		t.Inexact = "the topic's first upload had not finished, so the topic may lack records of any age"
 	default:
-		t.Inexact = "a partition was unavailable or its upload was behind, so the topic may lack records from " + archive.FormatSeconds(t.CompleteMs) + " on"
+		t.Inexact = "a partition was unavailable or its upload was behind, so the topic may lack records from " +
+			archive.FormatSeconds(t.CompleteMs) + " on"
 	}
 
 	// An operator who names a deleted topic without --at expects all of its records.

@@ -78,7 +78,8 @@ func (r *releaser) cancelReservations(ctx context.Context) error {
 		return nil
 	}
 	defer r.opts.Planning.Release(1)
-	return remotemeta.CommitEach(ctx, r.opts.Controller, listReserved(r.opts.Store.Image()), func(img *metadata.Image, reserved *protocol.RestoreRecord) []metadata.Record {
+	abandoned := listReserved(r.opts.Store.Image())
+	return remotemeta.CommitEach(ctx, r.opts.Controller, abandoned, func(img *metadata.Image, reserved *protocol.RestoreRecord) []metadata.Record {
 		if img.RestoreState(reserved.TopicId) != metadata.RestoreReserved {
 			return nil
 		}

@@ -88,7 +88,8 @@ func (p *plan) checkReplacementIsUnambiguous(versions []archive.TopicVersion) {
 	for _, v := range versions {
 		if p.isWorthRestoring(v) && !wasRestored[v.Topic.ID] {
 			offsets, _ := v.Topic.Size()
-			choices = append(choices, fmt.Sprintf("%s (%s at %s)", v.Topic.ID, formatOffsetCount(offsets), archive.FormatSeconds(v.Checkpoint.Name.Time.UnixMilli())))
+			choices = append(choices, fmt.Sprintf("%s (%s at %s)",
+				v.Topic.ID, formatOffsetCount(offsets), archive.FormatSeconds(v.Checkpoint.Name.Time.UnixMilli())))
 		}
 	}
 	if len(choices) > 1 {

@@ -149,9 +149,10 @@ func (c localCopies) listHolders(r archive.Range) (holders []int32) {
 // inspectReplicas requests from each replica of a partition what it can upload again.
 func (r *repairer) inspectReplicas(ctx context.Context, img *metadata.Image, id partitionID) localCopies {
 	copies := localCopies{uploadable: make(map[int32]archive.Range)}
+	req := &protocol.InspectTierRequest{MetadataOffset: int64(img.Index()), TopicId: id.TopicId, Partition: id.Partition}
 	for _, broker := range remotemeta.FindPartition(img, id).Replicas {
 		callCtx, cancel := context.WithTimeout(ctx, health.Patience)
-		resp, err := r.opts.Nodes.Call(callCtx, broker, &protocol.InspectTierRequest{MetadataOffset: int64(img.Index()), TopicId: id.TopicId, Partition: id.Partition})
+		resp, err := r.opts.Nodes.Call(callCtx, broker, req)
 		cancel()
 		if err != nil || !resp.Message.(*protocol.InspectTierResponse).IsOpen {
 			copies.unavailable = append(copies.unavailable, int32(broker))

@@ -21,7 +21,8 @@ type objectWriter struct {
 }
 
 // planObject chooses the blocks of an object that continues the position after with records below the offset until.
-func (w *objectWriter) planObject(ctx context.Context, id archive.ChainID, after archive.Chain, log *commitlog.Log, until record.Offset) (*logObject, error) {
+func (w *objectWriter) planObject(ctx context.Context, id archive.ChainID, after archive.Chain, log *commitlog.Log, until record.Offset,
+) (*logObject, error) {
 	o := &logObject{
 		Object: archive.Object{Chain: id, First: after.End, End: after.End, ID: w.opts.NewNonce(), Previous: after.LastObject},
 		log:    log, until: until, openBefore: after.Open.Items(),

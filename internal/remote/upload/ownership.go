@@ -27,7 +27,8 @@ var errOtherBucket = errors.New("lacks the controller's checkpoint")
 // matches errOtherBucket.
 func (g *bucketGuard) newOtherBucketError() error {
 	return bucket.SettingsError{Err: fmt.Errorf("%s %w, so this broker uploads nothing: "+
-		"all nodes need the same %s, and a directory must be on a file system that all nodes share", g.opts.Buckets.URL(), errOtherBucket, config.RemoteStorageURL.Name)}
+		"all nodes need the same %s, and a directory must be on a file system that all nodes share",
+		g.opts.Buckets.URL(), errOtherBucket, config.RemoteStorageURL.Name)}
 }
 
 // A bucketGuard checks the bucket before a broker uploads, and remembers the last successes. It is safe for concurrent use.

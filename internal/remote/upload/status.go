@@ -71,7 +71,8 @@ func (u *Uploader) ListReadProblems() []string {
 			if u.repairer.lacksBackup.Load() {
 				cause = "because the bucket is gone or lacks this cluster's backup; check its URL or its mount"
 			}
-			problems.Add(remotemeta.PartitionName(img.TopicByID(r.TopicId).Name, r.Partition), fmt.Sprintf("consumers stop at the evicted %s, %s", lost, cause))
+			problems.Add(remotemeta.PartitionName(img.TopicByID(r.TopicId).Name, r.Partition),
+				fmt.Sprintf("consumers stop at the evicted %s, %s", lost, cause))
 		}
 	}
 	lines := problems.Lines()
