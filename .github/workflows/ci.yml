@@ -21,6 +21,9 @@ jobs:
         with:
           distribution: temurin
           java-version: "17"
+      - uses: mamba-org/setup-micromamba@v2 # installs shellcheck
+        with:
+          init-shell: none
       - name: Install kcat
         run: sudo apt-get update -q && sudo apt-get install -q -y kcat
       - name: Run the checks for a change

@@ -50,7 +50,7 @@ jobs:
           distribution: temurin
           java-version: "17"
       - uses: mamba-org/setup-micromamba@v2
-        if: matrix.step == 'deploy' || matrix.step == 's3' || matrix.step == 'production'
+        if: matrix.step == 'deploy' || matrix.step == 's3' || matrix.step == 'production' || matrix.step == 'shellcheck'
         with:
           init-shell: none
       - name: Run the step as root

@@ -78,6 +78,7 @@ class Process {
     }
     lines.on("line", (response) => this.#receive(response));
     // A forgotten stop must not keep the test runner alive.
+    // @ts-expect-error The pipes are sockets, but are declared as streams.
     for (const handle of [this.child, this.child.stdin, this.child.stdout]) handle.unref();
   }
 
