@@ -5,7 +5,7 @@ export GOTOOLCHAIN := local
 
 version := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/node/build.go)
 
-.PHONY: help build test integration race fuzz lint gen console rewrite docs site interop bench benchmarks campaign dist kits upgrade-fixture ci full
+.PHONY: help build test integration race fuzz lint gen console rewrite docs site interop bench benchmarks campaign dist kits upgrade-fixture check ci full
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -25,8 +25,8 @@ race: ## test the packages that share buffers with the race detector and poisone
 fuzz: ## fuzz all targets for one minute in total
 	bash .ci/fuzz 60
 
-lint: ## run gofumpt, go vet and staticcheck
-	bash .ci/run format vet lint
+lint: ## run the linters and type checkers of Go, Python, shell and the test kits
+	bash .ci/run format vet lint ruff shellcheck kit-types
 
 gen: ## regenerate the protocol codec, the reference pages and the console's API types
 	go generate ./...
@@ -68,6 +68,9 @@ kits: ## build the test kits in dist/kits; kits/build describes LANGUAGES, TARGE
 
 upgrade-fixture: ## save a data directory of this version for the upgrade test
 	go test -count=1 ./test/upgrade -run TestFixtures -add=$(version)
+
+check: ## run the checks that your changes affect; CHECK=--list only prints them, and BASE is the revision to compare with
+	@bash .ci/check $(CHECK)
 
 ci: ## run everything that a change must pass
 	bash .ci/run
