@@ -25,7 +25,7 @@ type backupRestore struct {
 	conn                connection
 	confirmation        consent
 	selected            checkpointFlags
-	change              protocol.UpdateFeaturesRequestBackupChange
+	change              protocol.RestoreTopicsRequest
 	all, detach, cancel bool
 }
 
@@ -95,7 +95,6 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 	case len(args) > 0:
 		o.change.Url = args[0]
 	}
-	o.change.Action = protocol.BackupRestore
 	o.change.BackupId, o.change.Checkpoint, o.change.AtMs = o.selected.backup, o.selected.number, o.selected.atMs
 	obtainConsent := o.confirmation.confirm
 	if o.change.Replace || o.change.IgnoreSpace {
@@ -166,7 +165,7 @@ func (r *restoreResult) checkRestoresAnything() error {
 }
 
 func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
-	r, err := changeBackup(cmd, &o.conn, o.change, dryRun)
+	r, err := o.request(cmd, dryRun)
 	if err != nil && !dryRun && cmd.Context().Err() != nil {
 		return nil, errors.New("interrupted; the cluster may have applied the request: see `jocko backup status`")
 	}
@@ -176,11 +175,24 @@ func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, e
 	return (*restoreResult)(client.NewRestorePlan(r, dryRun)), nil
 }
 
+// request sends the restore or, with --cancel, its cancellation.
+func (o *backupRestore) request(cmd *cobra.Command, dryRun bool) (*protocol.RestoreTopicsResponse, error) {
+	if !o.cancel {
+		o.change.DryRun = dryRun
+		return changeBackup[*protocol.RestoreTopicsResponse](cmd, &o.conn, &o.change)
+	}
+	req := &protocol.CancelRestoreRequest{Topics: o.change.Topics, DryRun: dryRun}
+	r, err := changeBackup[*protocol.CancelRestoreResponse](cmd, &o.conn, req)
+	if err != nil {
+		return nil, err
+	}
+	return &protocol.RestoreTopicsResponse{Topics: r.Topics}, nil
+}
+
 func (o *backupRestore) cancelRestore(cmd *cobra.Command, format outputFormat) error {
 	if o.change.NewName != "" { // so that --cancel can be added to the command that began it
 		o.change.Topics = []string{o.change.NewName}
 	}
-	o.change = protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupCancel, Topics: o.change.Topics}
 	r, err := o.send(cmd, true)
 	if err != nil {
 		return err

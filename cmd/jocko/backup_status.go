@@ -96,11 +96,10 @@ type backupChange struct {
 	Late       []string `json:"late,omitempty"`
 }
 
-func changeBackup(cmd *cobra.Command, conn *connection, change protocol.UpdateFeaturesRequestBackupChange, dryRun bool,
-) (result *protocol.UpdateFeaturesResponseBackupResult, err error) {
+func changeBackup[R protocol.Message](cmd *cobra.Command, conn *connection, req protocol.Message) (result R, err error) {
 	err = conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 		defer showElapsed(cmd.ErrOrStderr(), "waiting for the controller")()
-		result, err = client.ChangeBackup(ctx, adm, change, dryRun)
+		result, err = client.SendBackupOperation[R](ctx, adm, req)
 		return err
 	})
 	return result, err
@@ -132,7 +131,7 @@ continue, so you can repeat the command.`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := changeBackup(cmd, &conn, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupCheckpoint}, dryRun)
+			r, err := changeBackup[*protocol.CheckpointBackupResponse](cmd, &conn, &protocol.CheckpointBackupRequest{DryRun: dryRun})
 			if err != nil {
 				return err
 			}
@@ -191,8 +190,8 @@ backup while jocko backup list shows it as needed.`,
 		Args:              maxArgs(0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			reset := protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupReset}
-			if _, err := changeBackup(cmd, &conn, reset, true); err != nil {
+			reset := changeBackup[*protocol.ResetBackupResponse]
+			if _, err := reset(cmd, &conn, &protocol.ResetBackupRequest{DryRun: true}); err != nil {
 				return err
 			}
 			if err := warnOfTieredTopics(cmd, &conn); err != nil {
@@ -208,7 +207,7 @@ backup while jocko backup list shows it as needed.`,
 			if err := confirmation.confirm(cmd, describeLoss); err != nil {
 				return err
 			}
-			r, err := changeBackup(cmd, &conn, reset, false)
+			r, err := reset(cmd, &conn, new(protocol.ResetBackupRequest))
 			if err != nil {
 				return err
 			}
@@ -266,7 +265,7 @@ value. Use this command if the bucket is full, or if deleted records must leave 
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			expire := func(dryRun bool) (expiry, error) {
-				r, err := changeBackup(cmd, &conn, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupExpire}, dryRun)
+				r, err := changeBackup[*protocol.ExpireBackupResponse](cmd, &conn, &protocol.ExpireBackupRequest{DryRun: dryRun})
 				if err != nil {
 					return expiry{}, err
 				}
@@ -343,11 +342,11 @@ records.`,
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			accept := func(dryRun bool) (acceptedLoss, error) {
-				r, err := changeBackup(cmd, &conn, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupAcceptLoss, Topics: topics}, dryRun)
+				r, err := changeBackup[*protocol.AcceptTierLossResponse](cmd, &conn, &protocol.AcceptTierLossRequest{Topics: topics, DryRun: dryRun})
 				if err != nil {
 					return acceptedLoss{}, err
 				}
-				return acceptedLoss{Result: resultOf(dryRun, "accepted"), Lost: append([]string{}, r.Notes...), Recoverable: r.Blockers}, nil
+				return acceptedLoss{Result: resultOf(dryRun, "accepted"), Lost: append([]string{}, r.Lost...), Recoverable: r.Recoverable}, nil
 			}
 			loss, err := accept(true)
 			if err == nil && !confirmation.dryRun && len(loss.Lost) > 0 {

@@ -119,7 +119,7 @@ func await(c *jockotest.Cluster, cond func(context.Context, client.Client) (bool
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	adm, err := client.Open(ctx, client.Options{
-		Seeds: c.Addrs()[:1], Timeout: 10 * time.Second, Name: "test", Version: "1",
+		Seeds: c.Addrs()[:1], Timeout: 10 * time.Second, Name: "jocko-test", Version: "1",
 	})
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/tier"
@@ -205,7 +206,7 @@ func newDryRunFixture(t *testing.T) *dryRunFixture {
 	t.Setenv("SOURCE", source.Addr())
 	connect := func(opts ...kgo.Opt) *kgo.Client {
 		login := kgo.SASL(scram.Auth{User: "admin", Pass: "secret"}.AsSha256Mechanism())
-		wire, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), login)...)
+		wire, err := kgo.NewClient(append(append(envelope.Enable(), opts...), kgo.SeedBrokers(b.Addr()), login)...)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -22,7 +23,8 @@ func TestOperationsAreAuthorized(t *testing.T) {
 	b := jockotest.Start(t, jockotest.Authorizer("User:admin"),
 		jockotest.User("admin", "secret"), jockotest.User("reader", "secret"), jockotest.User("stranger", "secret"))
 	connect := func(user string) client.Client {
-		wire, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.SASL(scram.Auth{User: user, Pass: "secret"}.AsSha256Mechanism()))
+		wire, err := kgo.NewClient(append(envelope.Enable(),
+			kgo.SeedBrokers(b.Addr()), kgo.SASL(scram.Auth{User: user, Pass: "secret"}.AsSha256Mechanism()))...)
 		if err != nil {
 			t.Fatal(err)
 		}

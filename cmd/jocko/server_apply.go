@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/config/kafkaenv"
@@ -80,7 +80,7 @@ const provisionTimeout = 30 * time.Second
 
 func openInProcess(ctx context.Context, dial node.DialFunc) (client.Client, error) {
 	// Every connection leads to this broker, which would reject one that names another broker (KIP-1242).
-	versions := kversion.Stable()
+	versions := envelope.Versions()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4)
 	options := client.Options{Seeds: []string{"localhost"}, Timeout: provisionTimeout, Name: "jocko-apply", Version: kafkaVersion}
 	return client.Open(ctx, options, kgo.Dialer(dial), kgo.MaxVersions(versions))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -11,7 +12,7 @@ import (
 
 // ApiVersions (key 18)
 //
-//   - Lists the APIs in the table in apis.go, and the supported and finalized features.
+//   - Lists the APIs in the table in apis.go, and the supported and finalized features. Only Jocko's own tools also see Admin.
 //   - An unknown version gets a v0 response with UNSUPPORTED_VERSION and the supported range, so that the client can
 //     retry (KIP-511). The response header never has tagged fields.
 //
@@ -48,6 +49,11 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 		resp.Principal = rq.connection().principal.String()
 	}
 	resp.ApiKeys = b.versions()
+	if strings.HasPrefix(m.ClientSoftwareName, protocol.AdminClientPrefix) {
+		resp.ApiKeys = append(resp.ApiKeys, protocol.ApiVersionsResponseApiVersion{
+			ApiKey: int16(protocol.Admin), MinVersion: protocol.Admin.MinVersion(), MaxVersion: protocol.Admin.MaxVersion(),
+		})
+	}
 	img := rq.Image
 	for _, f := range controller.Features {
 		if rq.Version() < 4 && f.Min == 0 {

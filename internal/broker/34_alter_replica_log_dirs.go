@@ -19,10 +19,9 @@ import (
 //     INVALID_TOPIC_EXCEPTION if the copy's directory name would be too long.
 //   - A partition without a local replica returns REPLICA_NOT_AVAILABLE. A reassignment may be about to create one,
 //     so Kafka's tool retries.
-//   - Jocko-specific tagged fields remove quarantined directories and salvage corrupt replicas; see repair.go.
 //
 // v2 flexible.
-func (b *Broker) alterReplicaLogDirs(ctx context.Context, rq *Request,
+func (b *Broker) alterReplicaLogDirs(_ context.Context, rq *Request,
 	m *protocol.AlterReplicaLogDirsRequest,
 ) *protocol.AlterReplicaLogDirsResponse {
 	resp := &protocol.AlterReplicaLogDirsResponse{}
@@ -51,14 +50,8 @@ func (b *Broker) alterReplicaLogDirs(ctx context.Context, rq *Request,
 			}
 		}
 	}
-	for i := range m.Repairs {
-		var result repairResult
-		err := authErr
-		if err == nil {
-			result, err = b.repair(ctx, rq, &m.Repairs[i])
-		}
-		result.ErrorCode, result.ErrorMessage = protocol.CodeAndText(err)
-		resp.RepairResults = append(resp.RepairResults, result)
+	if m.RetiredRepairs {
+		resp.RepairResults = rejectOutdatedRepair()
 	}
 	return resp
 }

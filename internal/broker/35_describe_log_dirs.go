@@ -51,7 +51,7 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 			out.Topics = logDirTopics(b.Dirs, b.Replicas, &dir, logs, wanted)
 		}
 		if dir.Err == nil && m.IncludeRepairStatus {
-			out.CorruptLogs, out.QuarantinedDirs = b.corruptLogs(&dir, logs), b.quarantinedDirs(rq.Image, dir.Path, logs)
+			out.CorruptLogs, out.QuarantinedDirs = b.Repairs.ListCorrupt(&dir, logs), b.Repairs.ListQuarantined(rq.Image, dir.Path, logs)
 		}
 		resp.Results = append(resp.Results, out)
 	}

@@ -26,7 +26,9 @@ func (b *Broker) alterPartitionReassignments(ctx context.Context, rq *Request,
 		}
 		return resp
 	}
-	// The request may carry a balance.Operation that changes something. It travels in this API so that it needs the
-	// same permission as the reassignments that it causes (decision 0035).
+	if len(m.Operation) > 0 {
+		code, text := outdatedToolError()
+		return &protocol.AlterPartitionReassignmentsResponse{ErrorCode: code, ErrorMessage: text}
+	}
 	return b.Controller.AlterPartitionReassignments(ctx, m)
 }

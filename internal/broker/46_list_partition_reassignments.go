@@ -7,8 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ListPartitionReassignments (key 46, KIP-455) lists the reassignments in progress. A request with Jocko's
-// Operation field is forwarded to the controller; see balance.Operation.
+// ListPartitionReassignments (key 46, KIP-455) lists the reassignments in progress.
 func (b *Broker) listPartitionReassignments(ctx context.Context, rq *Request,
 	m *protocol.ListPartitionReassignmentsRequest,
 ) *protocol.ListPartitionReassignmentsResponse {
@@ -34,10 +33,9 @@ func (b *Broker) listPartitionReassignments(ctx context.Context, rq *Request,
 			}
 		}
 	}
-	// Only the active controller has the balancer's plans. It rejects an operation that changes something, because this
-	// API needs only DESCRIBE. Plain reassignments are in the metadata, so they can be listed without a controller.
 	if len(m.Operation) > 0 {
-		return b.Controller.DescribeOperation(ctx, m)
+		code, text := outdatedToolError()
+		return &protocol.ListPartitionReassignmentsResponse{ErrorCode: code, ErrorMessage: text}
 	}
 	b.Controller.TryCatchUp(ctx) // otherwise a reassignment that another broker has just accepted would appear complete
 	return controller.ListPartitionReassignments(b.image(), m)

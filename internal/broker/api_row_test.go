@@ -100,7 +100,7 @@ func isLimitedByController(key protocol.Key) bool {
 }
 
 func TestEveryRowIsComplete(t *testing.T) {
-	for _, a := range table() {
+	for _, a := range append(table(), adminTable()...) {
 		for _, problem := range checkRow(a) {
 			t.Errorf("the row of %v must %s", a.key, problem)
 		}

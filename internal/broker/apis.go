@@ -7,7 +7,8 @@ import (
 
 // table returns the supported APIs in key order. A row declares an API's handler, permissions, size limits and
 // auditing, followed by any options; see api_row.go. Its key and versions are those of the handler's request in the
-// schema. ApiVersions, the request metrics and the API reference are derived from the table.
+// schema. ApiVersions, the request metrics and the API reference are derived from the table. Jocko's own operations are in
+// admin.Operations.
 func table() []api {
 	return buildTable(
 		serveAsync(protocol.Produce, (*Broker).produce, requires(toWriteTxnID, toWriteTopic)).
@@ -159,7 +160,7 @@ func table() []api {
 			auditOrLog((*Broker).logAlteredConfigs),
 		serve((*Broker).alterPartitionReassignments, requires(toAlterCluster)).
 			limitedByController().
-			auditOrLog((*Broker).logOperationOrReassignments),
+			audit((*Broker).logReassignments),
 		serve((*Broker).listPartitionReassignments, requires(toDescribeCluster, toDescribeTopic)).
 			unlimited(smallResults).
 			unaudited(readOnly),
@@ -181,16 +182,12 @@ func table() []api {
 		serve((*Broker).describeQuorum, requires(toDescribeCluster)).
 			unlimited(smallResults).
 			unaudited(readOnly),
-		serve((*Broker).updateFeatures, requires(toAlterCluster, toDescribeCluster, toDescribeTopic, toDeleteInCluster, toDeleteTopic)).
+		serve((*Broker).updateFeatures, requires(toAlterCluster)).
 			limitedByController().
 			auditOrLog((*Broker).logFeatureUpdates),
-		serve((*Broker).describeCluster,
-			requires(toDescribeCluster, toDescribeTopic, toDescribeGroup).
-				filtered("only needed for authorized operations, and for the health, history, mirrors, "+
-					"backup and tiers that Jocko's tools request. "+
-					"Schema registry requests that the tools send through this API need the ACLs of each subject's topic")).
-			limitedInHandler("the schema registry limits the request that it may carry").
-			auditedInHandler(), // by the schema registry
+		serve((*Broker).describeCluster, requires(toDescribeCluster).filtered("only needed for authorized operations and the release")).
+			unlimited(noArrays).
+			unaudited(readOnly),
 		serve((*Broker).describeProducers, requires(toReadTopic)).
 			limitDuplicates(trimDescribeProducers).
 			unaudited(readOnly).

@@ -41,7 +41,7 @@ func init() {
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 	rows := make(map[protocol.Key]bool)
 	last := protocol.Key(-1)
-	for _, a := range table() {
+	for _, a := range append(table(), adminTable()...) {
 		if a.key <= last {
 			t.Errorf("%v is out of order", a.key)
 		}
@@ -83,7 +83,7 @@ func TestDocs(t *testing.T) {
 	for _, k := range protocol.Keys() {
 		a, ok := served[k]
 		if !ok {
-			if unserved[k] != interNodeOnly {
+			if !k.IsInternal() && unserved[k] != interNodeOnly {
 				fmt.Fprintf(&b, "| %d | %v | | | | %s |\n", k, k, unserved[k])
 			}
 			continue
@@ -99,6 +99,14 @@ func TestDocs(t *testing.T) {
 			note = fmt.Sprintf("advertised from version %d, as in Kafka (KAFKA-18659) ", a.minAdvertised)
 		}
 		fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | %s| %s|\n", k, k, a.min, a.max, a.auth, audited, note)
+	}
+	b.WriteString("\n## Admin operations\n\nThe CLI and the console use these [operations](protocol-extensions.md#admin-operations) " +
+		"for what Kafka's protocol lacks. The audit log and the request metrics name them like APIs, and the request quota applies " +
+		"to them. The table is generated from `internal/admin/operations.go`.\n\n| Operation | Permissions | Audited |\n|---|---|---|\n")
+	for _, a := range adminTable() {
+		if a.key.IsAdminOperation() {
+			fmt.Fprintf(&b, "| %v | %v | %s|\n", a.key, a.auth, map[bool]string{true: "yes "}[a.makesChanges()])
+		}
 	}
 	if *rewriteDocs {
 		if err := os.WriteFile(path, b.Bytes(), 0o644); err != nil {

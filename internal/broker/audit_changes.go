@@ -186,14 +186,6 @@ func (b *Broker) logMarkers(rq *Request, m *protocol.WriteTxnMarkersRequest, res
 }
 
 func (b *Broker) logFeatureUpdates(rq *Request, m *protocol.UpdateFeaturesRequest, resp *protocol.UpdateFeaturesResponse) {
-	if len(resp.Mirror) > 0 {
-		b.logMirrorChange(rq, m.Mirror, resp.Mirror)
-		return
-	}
-	if len(m.Backup) > 0 {
-		b.logBackupChange(rq, m, resp)
-		return
-	}
 	if m.ValidateOnly || resp.ErrorCode != 0 {
 		return
 	}

@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/base/timing"
-	"github.com/travisjeffery/jocko/internal/monitor/history"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
@@ -364,88 +362,6 @@ func TestAuditLog(t *testing.T) {
 	})
 }
 
-// The row of UpdateFeatures also limits and audits the changes to mirrors that it carries. In virtual time, the two
-// brokers would have separate networks.
-func TestMirrorChangesAreLimitedAndAudited(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "audit.log")
-	source := jockotest.Start(t)
-	b := startSecured(t, jockotest.Config("audit.log.file", path))
-	admin := login(t, b, "admin")
-	change := func(m *protocol.ManageMirrorRequest) protocol.Error {
-		request := &protocol.UpdateFeaturesRequest{TimeoutMs: 60_000, Mirror: protocol.EncodeEmbedded(m)}
-		return protocol.Error(admin.send(request, 2).(*protocol.UpdateFeaturesResponse).ErrorCode)
-	}
-	change(&protocol.ManageMirrorRequest{Action: protocol.MirrorCreate, Name: "m", Bootstrap: []string{source.Addr()}})
-	change(&protocol.ManageMirrorRequest{Action: protocol.MirrorPause, Name: "missing"})
-	oversized := &protocol.ManageMirrorRequest{Action: protocol.MirrorPause, Name: "m", Topics: make([]string, 4<<20)}
-	if code := change(oversized); code != protocol.ErrPolicyViolation {
-		t.Errorf("an oversized request returned %v, want POLICY_VIOLATION", code)
-	}
-	b.Stop()
-
-	created := "action:create adopt:false config_file: exclude:[] force:false include:[] mirror:m msg:mirror changed " +
-		"principal:User:admin skip_acls:false source:" + source.Addr() + " topics:"
-	wantAuditEvents(t, path, map[string]int{
-		"listener:SASL_PLAINTEXT mechanism:PLAIN msg:authentication succeeded principal:User:admin": 1,
-		created: 1,
-	})
-}
-
-func TestTiersNeedDescribeOnTheTopic(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		b := startSecured(t, jockotest.Config("log.remote.storage.enable", "true"),
-			jockotest.Config("remote.storage.url", "file:///"+filepath.ToSlash(t.TempDir())))
-		admin := login(t, b, "admin")
-		admin.createTopic("visible")
-		admin.createTopic("hidden")
-		admin.sendJSON(protocol.CreateAcls, 3, `{"Creations": [{"ResourceType": 2, "ResourceName": "visible", "ResourcePatternType": 3,
-			"Principal": "User:alice", "Host": "*", "Operation": 8, "PermissionType": 3}]}`)
-		time.Sleep(time.Minute)
-		for user, want := range map[string]string{"alice": "visible", "admin": "hidden visible"} {
-			for _, topics := range [][]string{nil, {"visible", "hidden", "visible", "unknown"}} {
-				resp := login(t, b, user).send(&protocol.DescribeClusterRequest{EndpointType: 1, IncludeTiers: true, TierTopics: topics}, 2)
-				var shown []string
-				for _, tier := range resp.(*protocol.DescribeClusterResponse).Tiers {
-					shown = append(shown, tier.Topic)
-				}
-				if got := strings.Join(shown, " "); got != want {
-					t.Errorf("%s got %q for %q, want %q", user, got, topics, want)
-				}
-			}
-		}
-	})
-}
-
-func TestBackupNeedsClusterACLsAndIsAudited(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		path := filepath.Join(t.TempDir(), "audit.log")
-		b := startSecured(t, jockotest.Config("audit.log.file", path), jockotest.Config("remote.storage.url", "file:///"+filepath.ToSlash(t.TempDir())))
-		login(t, b, "admin").createTopic("t")
-		for user, want := range map[string]protocol.Error{"alice": protocol.ErrClusterAuthorizationFailed, "admin": 0} {
-			c := login(t, b, user)
-			for _, action := range []int8{protocol.BackupCheckpoint, protocol.BackupRestore, protocol.BackupReset} {
-				resp := c.sendJSON(protocol.UpdateFeatures, 2, `{"TimeoutMs": 60000, "Backup": [{"Action": %d, "Topics": ["t"], "NewName": "u"}]}`, action)
-				if code := protocol.Error(resp.(*protocol.UpdateFeaturesResponse).ErrorCode); code != want {
-					t.Errorf("action %d of %s returned %v, want %v", action, user, code, want)
-				}
-			}
-			status := c.send(&protocol.DescribeClusterRequest{EndpointType: 1, IncludeBackup: true}, 2).(*protocol.DescribeClusterResponse)
-			if isShown := len(status.Backup) > 0; isShown != (want == 0) {
-				t.Errorf("%s got the status %+v", user, status)
-			}
-		}
-		b.Stop()
-
-		events, err := os.ReadFile(path)
-		if n := strings.Count(string(events), `"backup changed"`); n != 3 {
-			t.Errorf("%d changes were audited, want 3: %s, %v", n, events, err)
-		}
-	})
-}
-
 // Each API that changes a share group's offsets or state is recorded, unless it fails.
 func TestShareGroupChangesAreAudited(t *testing.T) {
 	t.Parallel()
@@ -568,44 +484,4 @@ func TestCertificatePrincipalIsAuditedAndAuthorized(t *testing.T) {
 		!bytes.Contains(text, []byte(`"authentication succeeded","principal":"User:CN=alice"`)) {
 		t.Errorf("want one login per connection:\n%s", text)
 	}
-}
-
-// TestHistoryNeedsDescribe checks each scope, and that the ranks name only what the client may describe.
-func TestHistoryNeedsDescribe(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		b := startSecured(t)
-		admin, alice := login(t, b, "admin"), login(t, b, "alice")
-		time.Sleep(timing.UntilNextTick(history.Interval) + 3*time.Second)
-		for _, topic := range []string{"own", "foreign"} {
-			admin.createTopic(topic)
-			admin.produce(topic)
-		}
-		admin.grant(allow("alice", auth.Describe, auth.Topic, "own"), allow("alice", auth.Describe, auth.Group, "own"))
-		time.Sleep(history.Interval)
-		describe := func(scope int8, name string) *protocol.DescribeClusterResponse {
-			request := &protocol.DescribeClusterRequest{EndpointType: 1, HistoryScope: scope, HistoryName: name}
-			return alice.send(request, 2).(*protocol.DescribeClusterResponse)
-		}
-		for _, c := range []struct {
-			scope int8
-			name  string
-			want  protocol.Error
-		}{
-			{protocol.HistoryOfTopic, "own", 0},
-			{protocol.HistoryOfGroup, "own", 0},
-			{protocol.HistoryOfTopic, "foreign", protocol.ErrTopicAuthorizationFailed},
-			{protocol.HistoryOfGroup, "foreign", protocol.ErrGroupAuthorizationFailed},
-			{protocol.HistoryOfBroker, "", protocol.ErrClusterAuthorizationFailed},
-			{99, "own", protocol.ErrInvalidRequest},
-		} {
-			if got := describe(c.scope, c.name); got.ErrorCode != int16(c.want) || (got.History != nil) != (c.want == 0) {
-				t.Errorf("scope %d of %q: got %+v, want error code %d", c.scope, c.name, got, c.want)
-			}
-		}
-		admin.grant(allow("alice", auth.Describe, auth.Cluster, auth.ClusterName))
-		if ranks := describe(protocol.HistoryOfBroker, "").History[0].Ranks; len(ranks) != 1 || ranks[0].Name != "own" {
-			t.Errorf("got the ranks %+v, want only the topic own", ranks)
-		}
-	})
 }

@@ -1,6 +1,6 @@
 // Package broker serves the Kafka protocol. It has the table of supported APIs and one file per API. A handler
 // translates between the wire format and the packages below, and checks the permissions that its table entry
-// declares.
+// declares. Jocko's own operations are in package admin.
 //
 // Two invariants hold. A request sees a single metadata image: the latest when it started. It moves on to a
 // later one only after a wait, for the ACLs or for a topic that it created. All state that outlives a request is in
@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/admin"
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
@@ -27,8 +28,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/sharepartition"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/monitor/health"
-	"github.com/travisjeffery/jocko/internal/monitor/history"
 	"github.com/travisjeffery/jocko/internal/monitor/lag"
 	"github.com/travisjeffery/jocko/internal/partition/repair"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
@@ -93,22 +92,19 @@ type Options struct {
 	// Outdated reports whether this broker's metadata is known to be out of date. It may be nil.
 	Outdated   func() bool
 	Lag        *lag.Meter
-	History    *history.Recorder
 	Registry   *registry.Registry
 	FaultRules *fault.Rules       // nil except in a test's cluster
 	Presence   *presence.Reporter // nil except in a test's cluster
 	// AwaitUploads is remote.Storage.AwaitUploads.
 	AwaitUploads func(context.Context, []*replica.Partition)
-	// DescribeBackup is remote.Storage.Describe.
-	DescribeBackup func(ctx context.Context, topics []string) protocol.DescribeClusterResponseBackupStatus
-	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.
-	CheckHealth func(context.Context) (*health.Report, error)
+	// Admin serves the operations inside the API Admin.
+	Admin *admin.Service
 }
 
 // Broker handles Kafka requests.
 type Broker struct {
 	Options
-	apis      []api
+	apis      []api  // of Kafka
 	byKey     []*api // indexed by API key; nil for unsupported APIs
 	logins    logins
 	sessions  *fetchSessions
@@ -151,8 +147,9 @@ func New(o Options) *Broker {
 	b.apis = slices.DeleteFunc(table(), func(a api) bool {
 		return a.needsTelemetry && o.Telemetry == nil
 	})
-	for i := range b.apis {
-		a := &b.apis[i]
+	served := slices.Concat(b.apis, adminTable())
+	for i := range served {
+		a := &served[i]
 		a.metrics = o.Metrics.API(int16(a.key))
 		for int(a.key) >= len(b.byKey) {
 			b.byKey = append(b.byKey, nil)

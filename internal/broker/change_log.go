@@ -2,14 +2,12 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/base/redact"
-	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -66,36 +64,6 @@ func (b *Broker) logNodeRemoved(rq *Request, m *protocol.UnregisterControllerReq
 	if resp.ErrorCode == 0 {
 		b.changeLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
 	}
-}
-
-// logOperationOrReassignments logs an operation, which is one line. Plain reassignments take a line per partition, so
-// only the audit log receives them.
-func (b *Broker) logOperationOrReassignments(rq *Request, m *protocol.AlterPartitionReassignmentsRequest,
-	resp *protocol.AlterPartitionReassignmentsResponse,
-) {
-	if len(resp.Status) > 0 {
-		b.logOperation(rq, m.Operation)
-	} else if b.AuditChanges != nil {
-		b.logReassignments(rq, m, resp)
-	}
-}
-
-// logOperation logs a balance.Operation that the controller accepted.
-func (b *Broker) logOperation(rq *Request, request []byte) {
-	var op balance.Operation
-	_ = json.Unmarshal(request, &op) // the controller has parsed it
-	fields := []any{"operation", string(op.Kind), "action", string(op.Action), "shorten_retention", op.ShortenRetention}
-	switch op.Kind {
-	case balance.Decommission, balance.Maintenance:
-		fields = append(fields, "broker", op.Broker)
-	case balance.ReplicationFactor:
-		fields = append(fields, "topic", op.Topic, "replication_factor", op.ReplicationFactor)
-	case balance.Assignment:
-		fields = append(fields, "topic", op.Topic, "partition", op.Partition, "replicas", op.Replicas)
-	case balance.Rebalance:
-		fields = append(fields, "unpin", op.Unpin)
-	}
-	b.changeLogger(rq).Info("cluster operation requested", fields...)
 }
 
 func (b *Broker) logTopicsCreated(rq *Request, m *protocol.CreateTopicsRequest, resp *protocol.CreateTopicsResponse) {

@@ -36,6 +36,8 @@ type Request struct {
 	sessionEnd time.Time // when the SASL session expires; zero if it does not
 	change     pendingChange
 
+	operationTimeoutMs int32 // from the envelope; meaningful only for an admin operation
+
 	account        *tenant.Account // nil for a trusted principal
 	memory         requestMemory
 	chargeDecoding func(n int) error // cached closure
@@ -110,8 +112,12 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 			return nil, err
 		}
 	}
+	isBareOperation := rq.Header.Key.IsAdminOperation()
+	if rq.Header.Key == protocol.Admin {
+		b.openEnvelope(rq)
+	}
 	a := b.lookup(rq.Header.Key)
-	if a == nil {
+	if a == nil || isBareOperation {
 		return nil, fmt.Errorf("%w: key %d", errUnsupportedRequest, rq.Header.Key)
 	}
 	if v := rq.Header.Version; v < a.min || v > a.max {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
-	"github.com/travisjeffery/jocko/internal/security/tenant"
 )
 
 var errRegistryTopic = protocol.Reject(protocol.ErrInvalidTopicException,
@@ -51,7 +49,7 @@ func (b *Broker) filterRegistryTopic(ctx context.Context, rq *Request, m *protoc
 		return e.TopicId == t.ID || e.Name != nil && *e.Name == t.Name
 	}
 	isRequested := slices.Contains(m.TopicNames, t.Name) || slices.ContainsFunc(m.Topics, matches)
-	if !isRequested || b.blocksMirror(ctx, rq, t.Name) {
+	if !isRequested || b.blocksMirror(ctx, t.Name) {
 		return nil
 	}
 	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool { return name == t.Name })
@@ -73,18 +71,4 @@ func (b *Broker) CreateSchemasTopic(ctx context.Context) error {
 		return errors.New("it cannot be created: " + failure.(failedCreation).reason)
 	}
 	return err
-}
-
-// callRegistry serves a request of the schema registry's REST API as the connection's principal, so that Jocko's tools
-// need no second address or login. The registry authorizes and audits it.
-func (b *Broker) callRegistry(ctx context.Context, rq *Request, m *protocol.DescribeClusterRequest,
-) *protocol.CallSchemaRegistryResponse {
-	tenant.EndTurn(ctx)
-	c := rq.connection()
-	return b.Registry.Call(ctx, &protocol.CallSchemaRegistryRequest{
-		Method: m.RegistryMethod, Target: m.RegistryTarget,
-		Body:      bytes.Clone(m.RegistryBody), // the call may outlive the frame
-		Principal: c.principal.String(), Groups: c.groups, Address: rq.Conn.RemoteAddr().String(),
-		IsTrusted: rq.Conn.IsInProcess(),
-	})
 }

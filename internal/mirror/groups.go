@@ -171,7 +171,7 @@ func selectOffsets(fetched kadm.FetchOffsetsResponse, topics []string) (sourceOf
 
 // copiedOffsets lists what copyOffsets did not copy as it was.
 type copiedOffsets struct {
-	capped []protocol.ManageMirrorResponseCappedOffset
+	capped []protocol.MirrorCappedOffset
 	// The groups with local progress. Those that are only ahead have no members, and may have been run as a trial.
 	moved, ahead []string
 }
@@ -256,7 +256,7 @@ func planOffsets(groups sourceGroups, local *inspection) (requests []*protocol.C
 			}
 			o := groups[id].offsets[tp]
 			if o.offset > p.HighWatermark {
-				result.capped = append(result.capped, protocol.ManageMirrorResponseCappedOffset{
+				result.capped = append(result.capped, protocol.MirrorCappedOffset{
 					GroupId: id, Topic: tp.Topic, Partition: tp.Partition, SourceOffset: o.offset, Offset: p.HighWatermark,
 				})
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -71,7 +72,7 @@ func (s *side) newClient(opts ...kgo.Opt) *kgo.Client {
 		kgo.SeedBrokers(s.addrs()...), kgo.Dialer(s.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableClientMetrics(),
 	}
-	cl, err := kgo.NewClient(slices.Concat(base, s.login, opts)...)
+	cl, err := kgo.NewClient(slices.Concat(envelope.Enable(), base, s.login, opts)...)
 	s.must(err)
 	s.t.Cleanup(cl.Close)
 	return cl

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
@@ -176,18 +177,8 @@ func (l *link) checkSource(ctx context.Context, r *protocol.MirrorRecord) (*sour
 
 // findReverseMirror returns the name of an unpromoted mirror of this cluster, if the source is Jocko and shows one.
 func (l *link) findReverseMirror(ctx context.Context, view *sourceView) string {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	if req.ReadFrom(protocol.EncodeEmbedded(&protocol.DescribeClusterRequest{IncludeMirrors: true})) != nil {
-		return ""
-	}
-	wire, err := req.RequestWith(ctx, view.client)
-	if err != nil {
-		return ""
-	}
-	wire.SetVersion(0)
-	var described protocol.DescribeClusterResponse
-	var status response
-	if protocol.DecodeEmbedded(wire.AppendTo(nil), &described) != nil || protocol.DecodeEmbedded(described.Mirrors, &status) != nil {
+	var status protocol.DescribeMirrorsResponse
+	if envelope.Send(ctx, view.client, new(protocol.DescribeMirrorsRequest), &status) != nil {
 		return ""
 	}
 	for _, m := range status.Mirrors {

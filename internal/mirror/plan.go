@@ -160,7 +160,7 @@ func (p *planner) measureTopics(ctx context.Context, copies []*topicCopy) {
 	p.noteList("these topics use tiered storage in this cluster, so they need not fit on the disks", sortedKeys(evicting))
 	var weaker []string
 	for _, name := range p.topics {
-		t := protocol.ManageMirrorResponsePlannedTopic{Name: name, PartitionCount: int32(len(p.view.topics[name].Partitions))}
+		t := protocol.MirrorPlanTopic{Name: name, PartitionCount: int32(len(p.view.topics[name].Partitions))}
 		for _, tp := range p.view.listPartitions([]string{name}) {
 			t.Records += source[tp].countMissing(0)
 			t.Bytes += sizes[tp]

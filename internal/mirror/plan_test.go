@@ -9,7 +9,7 @@ import (
 func TestPlanNeverClaimsThatTieredTopicsFit(t *testing.T) {
 	for available, wantRequired := range map[int64]int64{100: -1, -1: -1, 20: 30} {
 		var p planner
-		p.Plan.Topics = []protocol.ManageMirrorResponsePlannedTopic{{Name: "local", Bytes: 10}, {Name: "tiered", Bytes: 20}}
+		p.Plan.Topics = []protocol.MirrorPlanTopic{{Name: "local", Bytes: 10}, {Name: "tiered", Bytes: 20}}
 		p.Plan.RequiredBytes = 30
 		p.Plan.AvailableBytes = available
 		p.checkTiered([]*topicCopy{{name: "local"}, {name: "tiered", isTiered: true}})
@@ -21,7 +21,7 @@ func TestPlanNeverClaimsThatTieredTopicsFit(t *testing.T) {
 
 func TestTieredCopyOfATieredTopicFits(t *testing.T) {
 	var p planner
-	p.Plan.Topics = []protocol.ManageMirrorResponsePlannedTopic{{Name: "tiered", Bytes: 20}}
+	p.Plan.Topics = []protocol.MirrorPlanTopic{{Name: "tiered", Bytes: 20}}
 	p.checkTiered([]*topicCopy{{name: "tiered", isTiered: true, willEvict: true}})
 	if p.Plan.RequiredBytes != 0 || p.Plan.Topics[0].Bytes != -1 || len(p.Notes) != 0 {
 		t.Errorf("plan %+v, notes %q", p.Plan, p.Notes)

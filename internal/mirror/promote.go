@@ -358,7 +358,7 @@ func (p *promotion) force(ctx context.Context) error {
 	}
 	for _, tp := range listLocalPartitions(p.topics) {
 		state := p.local.partitions[tp]
-		cut := protocol.ManageMirrorResponseCut{
+		cut := protocol.MirrorCut{
 			Topic: tp.Topic, Partition: tp.Partition, End: state.End, SourceEnd: state.SourceEnd, SourceAgeMs: state.SourceAgeMs,
 			AbortedOffsets: state.OpenTransactions,
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -141,7 +142,7 @@ func (s *source) newClient(r *protocol.MirrorRecord, properties config.Map, addr
 		kgo.BrokerMaxReadBytes(maxResponseBytes), kgo.MetadataMinAge(time.Second),
 		kgo.RetryTimeout(retryTimeout), kgo.RequestRetries(4), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 	}
-	if c.wire, err = kgo.NewClient(append(options, security...)...); err != nil {
+	if c.wire, err = kgo.NewClient(slices.Concat(options, envelope.Enable(), security)...); err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -39,7 +39,7 @@ func (m *Manager) describe(ctx context.Context, name string) (*response, error) 
 			return nil, newNotFound(name)
 		}
 	}
-	resp := &response{Mirrors: make([]protocol.ManageMirrorResponseMirror, len(records))}
+	resp := &response{Mirrors: make([]protocol.MirrorStatus, len(records))}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for i, r := range records {
@@ -55,15 +55,15 @@ func (m *Manager) describe(ctx context.Context, name string) (*response, error) 
 }
 
 // describeSettings returns the status that a mirror has once it is promoted.
-func describeSettings(img *metadata.Image, r *protocol.MirrorRecord) protocol.ManageMirrorResponseMirror {
-	out := protocol.ManageMirrorResponseMirror{
+func describeSettings(img *metadata.Image, r *protocol.MirrorRecord) protocol.MirrorStatus {
+	out := protocol.MirrorStatus{
 		Name: r.Name, SourceClusterId: r.SourceClusterId, Bootstrap: r.Bootstrap, ConfigFile: r.ConfigFile,
 		IncludeTopics: r.IncludeTopics, ExcludeTopics: r.ExcludeTopics, IncludeGroups: r.IncludeGroups, ExcludeGroups: r.ExcludeGroups,
 		SkipAcls: r.SkipAcls, Adopt: r.Adopt, RateLimit: r.RateLimit, State: statePromoted, OffsetsAgeMs: -1,
 	}
 	for _, name := range r.PromotedTopics {
 		if t := img.Topic(name); t != nil {
-			out.Topics = append(out.Topics, protocol.ManageMirrorResponseTopic{Name: name, State: statePromoted, PartitionCount: int32(len(t.Partitions))})
+			out.Topics = append(out.Topics, protocol.MirrorStatusTopic{Name: name, State: statePromoted, PartitionCount: int32(len(t.Partitions))})
 		}
 	}
 	return out
@@ -84,7 +84,7 @@ func maxKnown(a, b int64) int64 {
 	return max(a, b)
 }
 
-func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, out *protocol.ManageMirrorResponseMirror, withPartitions bool) {
+func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, out *protocol.MirrorStatus, withPartitions bool) {
 	set := &settings{MirrorRecord: r}
 	topics := set.listMirrored(l.Store.Image())
 	source := l.sampleSource(ctx, r, topics)
@@ -121,15 +121,15 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	hasUncounted := false
 	for _, name := range sortedKeys(synced.topicProblems) {
 		problems := []string{synced.topicProblems[name].err.Error()}
-		switch at := slices.IndexFunc(out.Topics, func(t protocol.ManageMirrorResponseTopic) bool { return t.Name == name }); {
+		switch at := slices.IndexFunc(out.Topics, func(t protocol.MirrorStatusTopic) bool { return t.Name == name }); {
 		case at < 0:
-			out.Topics = append(out.Topics, protocol.ManageMirrorResponseTopic{Name: name, State: stateFailed, LagRecords: -1, LagMs: -1, Problems: problems})
+			out.Topics = append(out.Topics, protocol.MirrorStatusTopic{Name: name, State: stateFailed, LagRecords: -1, LagMs: -1, Problems: problems})
 		case out.Topics[at].State == statePromoted:
 			out.Topics[at].Problems = problems
 			hasUncounted = true
 		}
 	}
-	isIncomplete := hasUncounted || slices.ContainsFunc(out.Topics, func(t protocol.ManageMirrorResponseTopic) bool { return t.State == stateFailed })
+	isIncomplete := hasUncounted || slices.ContainsFunc(out.Topics, func(t protocol.MirrorStatusTopic) bool { return t.State == stateFailed })
 	// Before the first round, the source may have other topics. During a long fetch, it may have other records.
 	isOutdated := synced.topicProblems == nil || len(source) == 0 && out.LagMs != 0 && len(outages) == 0
 	if out.LagRecords == 0 && (isIncomplete || isOutdated) {
@@ -140,7 +140,7 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	if out.LagRecords < 0 {
 		out.TotalRecords = -1
 	}
-	slices.SortFunc(out.Topics, func(a, b protocol.ManageMirrorResponseTopic) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out.Topics, func(a, b protocol.MirrorStatusTopic) int { return strings.Compare(a.Name, b.Name) })
 	switch {
 	case r.Paused:
 		out.State = statePaused
@@ -169,12 +169,12 @@ func (l *link) sampleSource(ctx context.Context, r *protocol.MirrorRecord, topic
 }
 
 func describeTopic(t *metadata.Topic, local *inspection, source map[protocol.TopicPartition]bounds, syncProblem string,
-) protocol.ManageMirrorResponseTopic {
-	out := protocol.ManageMirrorResponseTopic{Name: t.Name, State: stateMirroring, PartitionCount: int32(len(t.Partitions))}
+) protocol.MirrorStatusTopic {
+	out := protocol.MirrorStatusTopic{Name: t.Name, State: stateMirroring, PartitionCount: int32(len(t.Partitions))}
 	problems := health.Findings{}
 	for _, mp := range t.Partitions {
 		tp := protocol.TopicPartition{Topic: t.Name, Partition: mp.ID}
-		p := protocol.ManageMirrorResponsePartition{Partition: mp.ID, Start: -1, End: -1, SourceStart: -1, SourceEnd: -1, LagMs: -1}
+		p := protocol.MirrorStatusPartition{Partition: mp.ID, Start: -1, End: -1, SourceStart: -1, SourceEnd: -1, LagMs: -1}
 		if state := local.partitions[tp]; state == nil {
 			problems.Add(partitionName(t.Name, mp.ID), errNoLocalLeader.Error())
 		} else {

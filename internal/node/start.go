@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/travisjeffery/jocko/internal/admin"
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/broker"
 	"github.com/travisjeffery/jocko/internal/cluster/controller"
@@ -246,13 +247,17 @@ func (n *Node) build(comps *components) {
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
 		MaxSessionBytes: n.sessionMemory(), MaxRequestMemory: bufferSize(n.env.Memory, 8, config.RequestMemoryMaxBytes, n.static),
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
-		Shares: n.sharePartitions, Lag: n.lag.Load(), History: n.history, Registry: n.registry,
+		Shares: n.sharePartitions, Lag: n.lag.Load(), Registry: n.registry,
 		Authorizer: n.authorizer, FaultRules: n.env.Faults, Presence: n.env.Presence,
-		DescribeBackup: n.remoteStorage.Describe, AwaitUploads: n.remoteStorage.AwaitUploads,
-		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
+		AwaitUploads: n.remoteStorage.AwaitUploads,
+		Metrics:      n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
-		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated, CheckHealth: monitor.Check,
+		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated,
+		Admin: &admin.Service{
+			Store: n.store, Controller: n.controllerClient, Repairs: n.repairs, History: n.history, Registry: n.registry,
+			CheckHealth: monitor.Check, DescribeBackup: n.remoteStorage.Describe,
+		},
 	})
 	n.broker.Register(n.transport)
 	n.transport.Handle(protocol.ReadClock, n.handleReadClock)

@@ -86,6 +86,17 @@ func CodeAndText(err error) (int16, *string) {
 	return code, &text
 }
 
+// ErrorFrom is the inverse of CodeAndText.
+func ErrorFrom(code int16, text *string) error {
+	switch {
+	case code == 0:
+		return nil
+	case text == nil:
+		return Error(code)
+	}
+	return Reject(Error(code), *text)
+}
+
 // Malformed is the error for input that cannot be decoded. A server closes the connection on it.
 type Malformed string
 

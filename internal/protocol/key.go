@@ -44,8 +44,11 @@ func Keys() []Key {
 // Valid reports whether the key has a schema. Methods that need the schema panic on invalid keys.
 func (k Key) Valid() bool { return k.info() != nil }
 
-// IsInternal reports whether the API is specific to Jocko and used only between nodes.
+// IsInternal reports whether the API is specific to Jocko.
 func (k Key) IsInternal() bool { return k >= firstInternalKey }
+
+// IsAdminOperation reports whether the key is that of an operation, which clients can send only inside an AdminRequest.
+func (k Key) IsAdminOperation() bool { return k >= firstOperationKey }
 
 // String returns Kafka's name of the API.
 func (k Key) String() string {

@@ -3,54 +3,43 @@
 package protocol
 
 // ManageMirrorRequest is the request of API key 211, versions 0, flexible 0+.
-// A broker forwards an operator's request about mirrors to the active controller. Jocko's tools send it inside
-// UpdateFeatures, and request MirrorDescribe with DescribeCluster.
+// A broker forwards an admin operation about mirrors to the active controller.
 type ManageMirrorRequest struct {
 	Action int8   // v0+
 	Name   string // v0+
-	// The source's host:port addresses. The default is bootstrap.servers of ConfigFile.
-	Bootstrap []string // v0+, nullable
-	// The path of a file of client properties that every node has. Empty for a plaintext source.
-	ConfigFile *string // v0+, nullable
-	// Regular expressions for whole names, like the next three. Including none includes all.
+	// The remaining fields are those of MirrorSettings and of the operations.
+	Bootstrap     []string // v0+, nullable
+	ConfigFile    *string  // v0+, nullable
 	IncludeTopics []string // v0+, nullable
 	ExcludeTopics []string // v0+, nullable
 	IncludeGroups []string // v0+, nullable
 	ExcludeGroups []string // v0+, nullable
-	// 1 copies no ACLs, and 0 copies them.
-	SkipAcls int8 // v0+, default -1
-	// 1 also continues local topics that already have records, and 0 only empty ones.
-	Adopt int8 // v0+, default -1
-	// In bytes per second for all brokers together, or 0 for no limit.
-	RateLimit int64 // v0+, default -1
-	// The topics to promote or dismiss. Empty for all.
-	Topics []string // v0+
-	// Validates any action, and changes nothing.
-	DryRun bool // v0+
-	// Promotes whatever has been copied.
-	Force bool // v0+
-	// Deletes the topics that are not promoted together with the mirror.
-	DeleteTopics bool // v0+
+	SkipAcls      int8     // v0+, default -1
+	Adopt         int8     // v0+, default -1
+	RateLimit     int64    // v0+, default -1
+	Topics        []string // v0+
+	DryRun        bool     // v0+
+	Force         bool     // v0+
+	DeleteTopics  bool     // v0+
 }
 
 // The values of ManageMirrorRequest.Action.
 const (
-	// Returns Mirrors: the one with Name or, if that is empty, all of them without their Partitions.
+	// The operation DescribeMirrors.
 	MirrorDescribe int8 = 0
-	// Returns Plan, Blockers and Notes. Blockers do not prevent the creation. With Adopt, Topics are the local ones
-	// that become read-only.
+	// The operation CreateMirror.
 	MirrorCreate int8 = 1
-	// Changes the settings that differ from their defaults in this request. Returns Topics like MirrorCreate.
+	// The operation AlterMirror.
 	MirrorAlter int8 = 2
-	// Stops copying records, topics, ACLs and offsets.
+	// The operation PauseMirror.
 	MirrorPause int8 = 3
-	// Ends a pause.
+	// The operation ResumeMirror.
 	MirrorResume int8 = 4
-	// Returns Blockers and changes nothing, or returns Topics, Cuts, CappedOffsets and Notes.
+	// The operation PromoteMirror.
 	MirrorPromote int8 = 5
-	// Forgets the incidents of Topics, and returns them as Notes. A promoted topic that was deleted is copied again.
+	// The operation DismissMirrorIncidents.
 	MirrorDismiss int8 = 6
-	// Returns the deleted Topics.
+	// The operation DeleteMirror.
 	MirrorDelete int8 = 7
 )
 
@@ -129,21 +118,17 @@ func (m *ManageMirrorRequest) decode(d *Decoder, _ int16) {
 }
 
 // ManageMirrorResponse is the response of API key 211, versions 0, flexible 0+.
-// A number is -1 if it is unknown.
+// The fields are those of the operations' responses.
 type ManageMirrorResponse struct {
-	ErrorCode    int16                        // v0+
-	ErrorMessage *string                      // v0+, nullable
-	Mirrors      []ManageMirrorResponseMirror // v0+
-	Plan         ManageMirrorResponsePlan     // v0+
-	// What prevents a complete copy, such as a missing permission, or a promotion.
-	Blockers []string // v0+
-	// What the operator should know, such as what does not carry over.
-	Notes  []string // v0+
-	Topics []string // v0+
-	// Every partition of a forced promotion.
-	Cuts []ManageMirrorResponseCut // v0+
-	// The offsets that were beyond the end of the copy.
-	CappedOffsets []ManageMirrorResponseCappedOffset // v0+
+	ErrorCode     int16                // v0+
+	ErrorMessage  *string              // v0+, nullable
+	Mirrors       []MirrorStatus       // v0+
+	Plan          MirrorPlan           // v0+
+	Blockers      []string             // v0+
+	Notes         []string             // v0+
+	Topics        []string             // v0+
+	Cuts          []MirrorCut          // v0+
+	CappedOffsets []MirrorCappedOffset // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -211,354 +196,5 @@ func (m *ManageMirrorResponse) decode(d *Decoder, version int16) {
 	m.Topics = d.strings(true, m.Topics, d.arrayLen(true, false, 1))
 	m.Cuts = decodeStructs(d, m.Cuts, d.arrayLen(true, false, 31), version)
 	m.CappedOffsets = decodeStructs(d, m.CappedOffsets, d.arrayLen(true, false, 23), version)
-	d.skipTags()
-}
-
-// ManageMirrorResponseMirror is part of ManageMirrorResponse.
-type ManageMirrorResponseMirror struct {
-	Name            string   // v0+
-	SourceClusterId string   // v0+
-	Bootstrap       []string // v0+
-	ConfigFile      string   // v0+
-	IncludeTopics   []string // v0+
-	ExcludeTopics   []string // v0+
-	IncludeGroups   []string // v0+
-	ExcludeGroups   []string // v0+
-	SkipAcls        bool     // v0+
-	Adopt           bool     // v0+
-	RateLimit       int64    // v0+
-	// mirroring, degraded (something is not copied), waiting (for the source), paused or promoted.
-	State string // v0+
-	// What is wrong with the source, its groups or its ACLs.
-	Problems []string // v0+
-	// The offsets that the source retains, and those of them that are not copied yet.
-	TotalRecords int64 // v0+
-	LagRecords   int64 // v0+
-	// The time since the copy was last known to be complete, or since it began.
-	LagMs          int64 // v0+
-	BytesPerSecond int64 // v0+
-	// The time until LagRecords is 0 at the current rates.
-	EtaMs int64 // v0+
-	// The groups that have offsets in mirrored topics, and the time since those were copied.
-	GroupCount   int32                       // v0+
-	OffsetsAgeMs int64                       // v0+
-	Topics       []ManageMirrorResponseTopic // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponseMirror) Default() {
-	*m = ManageMirrorResponseMirror{}
-}
-
-func (m *ManageMirrorResponseMirror) encode(e *Encoder, version int16) {
-	e.string(true, m.Name)
-	e.string(true, m.SourceClusterId)
-	e.arrayLen(true, len(m.Bootstrap), false)
-	e.strings(true, m.Bootstrap)
-	e.string(true, m.ConfigFile)
-	e.arrayLen(true, len(m.IncludeTopics), false)
-	e.strings(true, m.IncludeTopics)
-	e.arrayLen(true, len(m.ExcludeTopics), false)
-	e.strings(true, m.ExcludeTopics)
-	e.arrayLen(true, len(m.IncludeGroups), false)
-	e.strings(true, m.IncludeGroups)
-	e.arrayLen(true, len(m.ExcludeGroups), false)
-	e.strings(true, m.ExcludeGroups)
-	e.Bool(m.SkipAcls)
-	e.Bool(m.Adopt)
-	e.Int64(m.RateLimit)
-	e.string(true, m.State)
-	e.arrayLen(true, len(m.Problems), false)
-	e.strings(true, m.Problems)
-	e.Int64(m.TotalRecords)
-	e.Int64(m.LagRecords)
-	e.Int64(m.LagMs)
-	e.Int64(m.BytesPerSecond)
-	e.Int64(m.EtaMs)
-	e.Int32(m.GroupCount)
-	e.Int64(m.OffsetsAgeMs)
-	e.arrayLen(true, len(m.Topics), false)
-	for i := range m.Topics {
-		m.Topics[i].encode(e, version)
-	}
-	e.UVarint(0)
-}
-
-func (m *ManageMirrorResponseMirror) decode(d *Decoder, version int16) {
-	m.Name = d.string(true, m.Name)
-	m.SourceClusterId = d.string(true, m.SourceClusterId)
-	m.Bootstrap = d.strings(true, m.Bootstrap, d.arrayLen(true, false, 1))
-	m.ConfigFile = d.string(true, m.ConfigFile)
-	m.IncludeTopics = d.strings(true, m.IncludeTopics, d.arrayLen(true, false, 1))
-	m.ExcludeTopics = d.strings(true, m.ExcludeTopics, d.arrayLen(true, false, 1))
-	m.IncludeGroups = d.strings(true, m.IncludeGroups, d.arrayLen(true, false, 1))
-	m.ExcludeGroups = d.strings(true, m.ExcludeGroups, d.arrayLen(true, false, 1))
-	m.SkipAcls = d.Bool()
-	m.Adopt = d.Bool()
-	m.RateLimit = d.Int64()
-	m.State = d.string(true, m.State)
-	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
-	m.TotalRecords = d.Int64()
-	m.LagRecords = d.Int64()
-	m.LagMs = d.Int64()
-	m.BytesPerSecond = d.Int64()
-	m.EtaMs = d.Int64()
-	m.GroupCount = d.Int32()
-	m.OffsetsAgeMs = d.Int64()
-	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 25), version)
-	d.skipTags()
-}
-
-// ManageMirrorResponseTopic is part of ManageMirrorResponse.
-type ManageMirrorResponseTopic struct {
-	Name string // v0+
-	// mirroring, failed (it or a partition is not copied), promoting or promoted.
-	State          string // v0+
-	PartitionCount int32  // v0+
-	LagRecords     int64  // v0+
-	LagMs          int64  // v0+
-	// Including its incidents, and the problems of its partitions.
-	Problems   []string                        // v0+
-	Partitions []ManageMirrorResponsePartition // v0+
-	// The offsets that this cluster has deleted and the source retains, and the groups that have not read all of them.
-	DeletedRecords int64    // v0+, tag 0
-	StrandedGroups []string // v0+, tag 1
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponseTopic) Default() {
-	*m = ManageMirrorResponseTopic{}
-}
-
-func (m *ManageMirrorResponseTopic) encode(e *Encoder, version int16) {
-	e.string(true, m.Name)
-	e.string(true, m.State)
-	e.Int32(m.PartitionCount)
-	e.Int64(m.LagRecords)
-	e.Int64(m.LagMs)
-	e.arrayLen(true, len(m.Problems), false)
-	e.strings(true, m.Problems)
-	e.arrayLen(true, len(m.Partitions), false)
-	for i := range m.Partitions {
-		m.Partitions[i].encode(e, version)
-	}
-	tags := uint32(0)
-	if m.DeletedRecords != 0 {
-		tags++
-	}
-	if len(m.StrandedGroups) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.DeletedRecords != 0 {
-		at := e.beginTag(0)
-		e.Int64(m.DeletedRecords)
-		e.endTag(at)
-	}
-	if len(m.StrandedGroups) > 0 {
-		at := e.beginTag(1)
-		e.arrayLen(true, len(m.StrandedGroups), false)
-		e.strings(true, m.StrandedGroups)
-		e.endTag(at)
-	}
-}
-
-func (m *ManageMirrorResponseTopic) decode(d *Decoder, version int16) {
-	m.Name = d.string(true, m.Name)
-	m.State = d.string(true, m.State)
-	m.PartitionCount = d.Int32()
-	m.LagRecords = d.Int64()
-	m.LagMs = d.Int64()
-	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
-	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 45), version)
-	m.DeletedRecords = 0
-	m.StrandedGroups = m.StrandedGroups[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.DeletedRecords = d.Int64()
-		case tag == 1:
-			m.StrandedGroups = d.strings(true, m.StrandedGroups, d.arrayLen(true, false, 1))
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// ManageMirrorResponsePartition is part of ManageMirrorResponse.
-type ManageMirrorResponsePartition struct {
-	Partition int32 // v0+
-	// The local log start offset and high watermark, and those of the source.
-	Start       int64 // v0+
-	End         int64 // v0+
-	SourceStart int64 // v0+
-	SourceEnd   int64 // v0+
-	LagMs       int64 // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponsePartition) Default() {
-	*m = ManageMirrorResponsePartition{}
-}
-
-func (m *ManageMirrorResponsePartition) encode(e *Encoder, _ int16) {
-	e.Int32(m.Partition)
-	e.Int64(m.Start)
-	e.Int64(m.End)
-	e.Int64(m.SourceStart)
-	e.Int64(m.SourceEnd)
-	e.Int64(m.LagMs)
-	e.UVarint(0)
-}
-
-func (m *ManageMirrorResponsePartition) decode(d *Decoder, _ int16) {
-	m.Partition = d.Int32()
-	m.Start = d.Int64()
-	m.End = d.Int64()
-	m.SourceStart = d.Int64()
-	m.SourceEnd = d.Int64()
-	m.LagMs = d.Int64()
-	d.skipTags()
-}
-
-// ManageMirrorResponsePlan is part of ManageMirrorResponse.
-type ManageMirrorResponsePlan struct {
-	SourceClusterId string                             // v0+
-	Topics          []ManageMirrorResponsePlannedTopic // v0+
-	// Of all local replicas, and the space that the local brokers have for them.
-	RequiredBytes  int64 // v0+
-	AvailableBytes int64 // v0+
-	GroupCount     int32 // v0+
-	AclCount       int32 // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponsePlan) Default() {
-	*m = ManageMirrorResponsePlan{}
-}
-
-func (m *ManageMirrorResponsePlan) encode(e *Encoder, version int16) {
-	e.string(true, m.SourceClusterId)
-	e.arrayLen(true, len(m.Topics), false)
-	for i := range m.Topics {
-		m.Topics[i].encode(e, version)
-	}
-	e.Int64(m.RequiredBytes)
-	e.Int64(m.AvailableBytes)
-	e.Int32(m.GroupCount)
-	e.Int32(m.AclCount)
-	e.UVarint(0)
-}
-
-func (m *ManageMirrorResponsePlan) decode(d *Decoder, version int16) {
-	m.SourceClusterId = d.string(true, m.SourceClusterId)
-	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 22), version)
-	m.RequiredBytes = d.Int64()
-	m.AvailableBytes = d.Int64()
-	m.GroupCount = d.Int32()
-	m.AclCount = d.Int32()
-	d.skipTags()
-}
-
-// ManageMirrorResponsePlannedTopic is part of ManageMirrorResponse.
-type ManageMirrorResponsePlannedTopic struct {
-	Name           string // v0+
-	PartitionCount int32  // v0+
-	Records        int64  // v0+
-	// Of one replica.
-	Bytes int64 // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponsePlannedTopic) Default() {
-	*m = ManageMirrorResponsePlannedTopic{}
-}
-
-func (m *ManageMirrorResponsePlannedTopic) encode(e *Encoder, _ int16) {
-	e.string(true, m.Name)
-	e.Int32(m.PartitionCount)
-	e.Int64(m.Records)
-	e.Int64(m.Bytes)
-	e.UVarint(0)
-}
-
-func (m *ManageMirrorResponsePlannedTopic) decode(d *Decoder, _ int16) {
-	m.Name = d.string(true, m.Name)
-	m.PartitionCount = d.Int32()
-	m.Records = d.Int64()
-	m.Bytes = d.Int64()
-	d.skipTags()
-}
-
-// ManageMirrorResponseCut is part of ManageMirrorResponse.
-type ManageMirrorResponseCut struct {
-	Topic     string // v0+
-	Partition int32  // v0+
-	// The offset after the last copied record.
-	End int64 // v0+
-	// The source's last known high watermark, and its age. That is 0 if the source has just responded.
-	SourceEnd   int64 // v0+
-	SourceAgeMs int64 // v0+
-	// The first offset of each open transaction, which was aborted.
-	AbortedOffsets []int64 // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponseCut) Default() {
-	*m = ManageMirrorResponseCut{}
-}
-
-func (m *ManageMirrorResponseCut) encode(e *Encoder, _ int16) {
-	e.string(true, m.Topic)
-	e.Int32(m.Partition)
-	e.Int64(m.End)
-	e.Int64(m.SourceEnd)
-	e.Int64(m.SourceAgeMs)
-	e.arrayLen(true, len(m.AbortedOffsets), false)
-	e.int64s(m.AbortedOffsets)
-	e.UVarint(0)
-}
-
-func (m *ManageMirrorResponseCut) decode(d *Decoder, _ int16) {
-	m.Topic = d.string(true, m.Topic)
-	m.Partition = d.Int32()
-	m.End = d.Int64()
-	m.SourceEnd = d.Int64()
-	m.SourceAgeMs = d.Int64()
-	m.AbortedOffsets = d.int64s(m.AbortedOffsets, d.arrayLen(true, false, 8))
-	d.skipTags()
-}
-
-// ManageMirrorResponseCappedOffset is part of ManageMirrorResponse.
-type ManageMirrorResponseCappedOffset struct {
-	GroupId      string // v0+
-	Topic        string // v0+
-	Partition    int32  // v0+
-	SourceOffset int64  // v0+
-	Offset       int64  // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *ManageMirrorResponseCappedOffset) Default() {
-	*m = ManageMirrorResponseCappedOffset{}
-}
-
-func (m *ManageMirrorResponseCappedOffset) encode(e *Encoder, _ int16) {
-	e.string(true, m.GroupId)
-	e.string(true, m.Topic)
-	e.Int32(m.Partition)
-	e.Int64(m.SourceOffset)
-	e.Int64(m.Offset)
-	e.UVarint(0)
-}
-
-func (m *ManageMirrorResponseCappedOffset) decode(d *Decoder, _ int16) {
-	m.GroupId = d.string(true, m.GroupId)
-	m.Topic = d.string(true, m.Topic)
-	m.Partition = d.Int32()
-	m.SourceOffset = d.Int64()
-	m.Offset = d.Int64()
 	d.skipTags()
 }

@@ -5,8 +5,8 @@ package protocol
 // AlterReplicaLogDirsRequest is the request of API key 34, versions 1-2, flexible 2+.
 type AlterReplicaLogDirsRequest struct {
 	Dirs []AlterReplicaLogDirsRequestAlterReplicaLogDir // v0+
-	// Repairs, which run in order. A broker without this extension returns no RepairResults.
-	Repairs []AlterReplicaLogDirsRequestRepair // v2+, tag 1020, Jocko extension
+	// The tools of 1.0.0 send it in place of SalvageReplica and RemoveQuarantined.
+	RetiredRepairs bool // v2+, tag 1020, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -47,16 +47,12 @@ func (m *AlterReplicaLogDirsRequest) encode(e *Encoder, version int16) {
 	}
 	if flex {
 		tags := uint32(0)
-		if len(m.Repairs) > 0 {
+		if m.RetiredRepairs {
 			tags++
 		}
 		e.UVarint(tags)
-		if len(m.Repairs) > 0 {
+		if m.RetiredRepairs {
 			at := e.beginTag(1020)
-			e.arrayLen(true, len(m.Repairs), false)
-			for i := range m.Repairs {
-				m.Repairs[i].encode(e, version)
-			}
 			e.endTag(at)
 		}
 	}
@@ -65,13 +61,14 @@ func (m *AlterReplicaLogDirsRequest) encode(e *Encoder, version int16) {
 func (m *AlterReplicaLogDirsRequest) decode(d *Decoder, version int16) {
 	flex := version >= 2
 	m.Dirs = decodeStructs(d, m.Dirs, d.arrayLen(flex, false, 3), version)
-	m.Repairs = m.Repairs[:0]
+	m.RetiredRepairs = false
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
 			switch {
 			case tag == 1020:
-				m.Repairs = decodeStructs(d, m.Repairs, d.arrayLen(true, false, 19), version)
+				m.RetiredRepairs = true
+				d.take(d.Remaining())
 			default:
 				d.skipRest()
 			}
@@ -142,64 +139,11 @@ func (m *AlterReplicaLogDirsRequestAlterReplicaLogDirTopic) decode(d *Decoder, v
 	}
 }
 
-// AlterReplicaLogDirsRequestRepair is part of AlterReplicaLogDirsRequest.
-type AlterReplicaLogDirsRequestRepair struct {
-	// One of the Repair codes.
-	Action       int8 // v2+
-	ValidateOnly bool // v2+
-	// For removal: the log directory and the name in it. Force removes it despite a KeepReason or unique records.
-	LogDir string // v2+
-	Name   string // v2+
-	Force  bool   // v2+
-	// For salvage: the partition.
-	Topic     string // v2+
-	Partition int32  // v2+
-	// The number of offsets that the client agrees to lose, from the Losses of a request with ValidateOnly.
-	MaxLostOffsets int64 // v2+
-}
-
-// The values of AlterReplicaLogDirsRequestRepair.Action.
-const (
-	// Removes a quarantined directory.
-	RepairRemoveQuarantined int8 = 1
-	// Salvages the valid records of a corrupt replica.
-	RepairSalvage int8 = 2
-)
-
-// Default sets every field to Kafka's default.
-func (m *AlterReplicaLogDirsRequestRepair) Default() {
-	*m = AlterReplicaLogDirsRequestRepair{}
-}
-
-func (m *AlterReplicaLogDirsRequestRepair) encode(e *Encoder, _ int16) {
-	e.Int8(m.Action)
-	e.Bool(m.ValidateOnly)
-	e.string(true, m.LogDir)
-	e.string(true, m.Name)
-	e.Bool(m.Force)
-	e.string(true, m.Topic)
-	e.Int32(m.Partition)
-	e.Int64(m.MaxLostOffsets)
-	e.UVarint(0)
-}
-
-func (m *AlterReplicaLogDirsRequestRepair) decode(d *Decoder, _ int16) {
-	m.Action = d.Int8()
-	m.ValidateOnly = d.Bool()
-	m.LogDir = d.string(true, m.LogDir)
-	m.Name = d.string(true, m.Name)
-	m.Force = d.Bool()
-	m.Topic = d.string(true, m.Topic)
-	m.Partition = d.Int32()
-	m.MaxLostOffsets = d.Int64()
-	d.skipTags()
-}
-
 // AlterReplicaLogDirsResponse is the response of API key 34, versions 1-2, flexible 2+.
 type AlterReplicaLogDirsResponse struct {
 	ThrottleTimeMs int32                                                      // v0+
 	Results        []AlterReplicaLogDirsResponseAlterReplicaLogDirTopicResult // v0+
-	// One result for each of Repairs.
+	// The rejection of RetiredRepairs. Only its error is set.
 	RepairResults []AlterReplicaLogDirsResponseRepairResult // v2+, tag 1020, Jocko extension
 }
 
@@ -339,18 +283,13 @@ func (m *AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult) decode(d 
 
 // AlterReplicaLogDirsResponseRepairResult is part of AlterReplicaLogDirsResponse.
 type AlterReplicaLogDirsResponseRepairResult struct {
-	ErrorCode    int16   // v2+
-	ErrorMessage *string // v2+, nullable
-	// For salvage: the corruption that the broker knew of, and the offsets of the log.
-	Corruption     string // v2+
-	LogStartOffset int64  // v2+
-	LogEndOffset   int64  // v2+
-	// The path of the directory with the original segments, if any were replaced.
-	QuarantinedDir string // v2+
-	// For removal, only the offsets are set: those of the records that no in-sync replica has.
-	Losses []AlterReplicaLogDirsResponseLoss // v2+
-	// For salvage: the transactions that were open at a loss, and whose outcome is unknown.
-	UnknownTransactions []AlterReplicaLogDirsResponseUnknownTransaction // v2+, tag 1020, Jocko extension
+	ErrorCode      int16       // v2+
+	ErrorMessage   *string     // v2+, nullable
+	Corruption     string      // v2+
+	LogStartOffset int64       // v2+
+	LogEndOffset   int64       // v2+
+	QuarantinedDir string      // v2+
+	Losses         []LostRange // v2+
 }
 
 // Default sets every field to Kafka's default.
@@ -369,19 +308,7 @@ func (m *AlterReplicaLogDirsResponseRepairResult) encode(e *Encoder, version int
 	for i := range m.Losses {
 		m.Losses[i].encode(e, version)
 	}
-	tags := uint32(0)
-	if len(m.UnknownTransactions) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if len(m.UnknownTransactions) > 0 {
-		at := e.beginTag(1020)
-		e.arrayLen(true, len(m.UnknownTransactions), false)
-		for i := range m.UnknownTransactions {
-			m.UnknownTransactions[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
+	e.UVarint(0)
 }
 
 func (m *AlterReplicaLogDirsResponseRepairResult) decode(d *Decoder, version int16) {
@@ -392,80 +319,5 @@ func (m *AlterReplicaLogDirsResponseRepairResult) decode(d *Decoder, version int
 	m.LogEndOffset = d.Int64()
 	m.QuarantinedDir = d.string(true, m.QuarantinedDir)
 	m.Losses = decodeStructs(d, m.Losses, d.arrayLen(true, false, 41), version)
-	m.UnknownTransactions = m.UnknownTransactions[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1020:
-			m.UnknownTransactions = decodeStructs(d, m.UnknownTransactions, d.arrayLen(true, false, 26), version)
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// AlterReplicaLogDirsResponseLoss is part of AlterReplicaLogDirsResponse.
-type AlterReplicaLogDirsResponseLoss struct {
-	// The offsets [FirstOffset, EndOffset) and the size of the corrupt data.
-	FirstOffset int64 // v2+
-	EndOffset   int64 // v2+
-	Bytes       int64 // v2+
-	// The maximum timestamps of the valid batches before and after it, or -1.
-	PreviousTimestamp int64 // v2+
-	NextTimestamp     int64 // v2+
-}
-
-// Default sets every field to Kafka's default.
-func (m *AlterReplicaLogDirsResponseLoss) Default() {
-	*m = AlterReplicaLogDirsResponseLoss{}
-}
-
-func (m *AlterReplicaLogDirsResponseLoss) encode(e *Encoder, _ int16) {
-	e.Int64(m.FirstOffset)
-	e.Int64(m.EndOffset)
-	e.Int64(m.Bytes)
-	e.Int64(m.PreviousTimestamp)
-	e.Int64(m.NextTimestamp)
-	e.UVarint(0)
-}
-
-func (m *AlterReplicaLogDirsResponseLoss) decode(d *Decoder, _ int16) {
-	m.FirstOffset = d.Int64()
-	m.EndOffset = d.Int64()
-	m.Bytes = d.Int64()
-	m.PreviousTimestamp = d.Int64()
-	m.NextTimestamp = d.Int64()
-	d.skipTags()
-}
-
-// AlterReplicaLogDirsResponseUnknownTransaction is part of AlterReplicaLogDirsResponse.
-type AlterReplicaLogDirsResponseUnknownTransaction struct {
-	ProducerId int64 // v2+
-	// Its intact records before the loss are within [FirstOffset, EndOffset).
-	FirstOffset int64 // v2+
-	EndOffset   int64 // v2+
-	// Whether the salvage aborts it. Otherwise the producer's next marker ends it.
-	Aborted bool // v2+
-}
-
-// Default sets every field to Kafka's default.
-func (m *AlterReplicaLogDirsResponseUnknownTransaction) Default() {
-	*m = AlterReplicaLogDirsResponseUnknownTransaction{}
-}
-
-func (m *AlterReplicaLogDirsResponseUnknownTransaction) encode(e *Encoder, _ int16) {
-	e.Int64(m.ProducerId)
-	e.Int64(m.FirstOffset)
-	e.Int64(m.EndOffset)
-	e.Bool(m.Aborted)
-	e.UVarint(0)
-}
-
-func (m *AlterReplicaLogDirsResponseUnknownTransaction) decode(d *Decoder, _ int16) {
-	m.ProducerId = d.Int64()
-	m.FirstOffset = d.Int64()
-	m.EndOffset = d.Int64()
-	m.Aborted = d.Bool()
 	d.skipTags()
 }

@@ -7,7 +7,7 @@ type AlterPartitionReassignmentsRequest struct {
 	TimeoutMs                    int32                                                 // v0+, default 60000
 	AllowReplicationFactorChange bool                                                  // v1+, default true
 	Topics                       []AlterPartitionReassignmentsRequestReassignableTopic // v0+
-	// An operation of the balancer that changes something. Topics must then be empty.
+	// For a node of 1.0.0, in place of StartBalancing and CancelBalancing.
 	Operation []byte // v0+, tag 1000, Jocko extension, balance.Operation as JSON
 }
 
@@ -140,7 +140,7 @@ type AlterPartitionReassignmentsResponse struct {
 	ErrorCode                    int16                                                          // v0+
 	ErrorMessage                 *string                                                        // v0+, nullable
 	Responses                    []AlterPartitionReassignmentsResponseReassignableTopicResponse // v0+
-	// The plan or the progress of Operation.
+	// The response to Operation.
 	Status []byte // v0+, tag 1000, Jocko extension, balance.Status as JSON
 }
 

@@ -6,7 +6,7 @@ package protocol
 type ListPartitionReassignmentsRequest struct {
 	TimeoutMs int32                                                               // v0+, default 60000
 	Topics    []ListPartitionReassignmentsRequestListPartitionReassignmentsTopics // v0+, nullable
-	// A query or a dry run of an operation of the balancer. Topics is then ignored.
+	// For a node of 1.0.0, in place of DescribeBalancing and PreviewBalancing.
 	Operation []byte // v0+, tag 1000, Jocko extension, balance.Operation as JSON
 	// Fail with TOPIC_AUTHORIZATION_FAILED unless the client may describe every topic.
 	RequireAllTopics bool // v0+, tag 1001, Jocko extension
@@ -117,7 +117,7 @@ type ListPartitionReassignmentsResponse struct {
 	ErrorCode      int16                                                        // v0+
 	ErrorMessage   *string                                                      // v0+, nullable
 	Topics         []ListPartitionReassignmentsResponseOngoingTopicReassignment // v0+
-	// The plan or the progress of Operation.
+	// The response to Operation.
 	Status []byte // v0+, tag 1000, Jocko extension, balance.Status as JSON
 }
 

@@ -7,10 +7,10 @@ type UpdateFeaturesRequest struct {
 	TimeoutMs      int32                                   // v0+, default 60000
 	FeatureUpdates []UpdateFeaturesRequestFeatureUpdateKey // v0+
 	ValidateOnly   bool                                    // v1+
-	// A ManageMirrorRequest of version 0, which is served instead of FeatureUpdates.
-	Mirror []byte // v0+, tag 1000, Jocko extension
-	// One change to the online backup, which is served instead of FeatureUpdates. ValidateOnly applies to it.
-	Backup []UpdateFeaturesRequestBackupChange // v0+, tag 1001, Jocko extension
+	// The tools of 1.0.0 send it in place of the operations that change a mirror.
+	RetiredMirror bool // v0+, tag 1000, Jocko extension
+	// The tools of 1.0.0 send it in place of the operations that change or list the backup.
+	RetiredBackup bool // v0+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -53,24 +53,19 @@ func (m *UpdateFeaturesRequest) encode(e *Encoder, version int16) {
 		e.Bool(m.ValidateOnly)
 	}
 	tags := uint32(0)
-	if len(m.Mirror) > 0 {
+	if m.RetiredMirror {
 		tags++
 	}
-	if len(m.Backup) > 0 {
+	if m.RetiredBackup {
 		tags++
 	}
 	e.UVarint(tags)
-	if len(m.Mirror) > 0 {
+	if m.RetiredMirror {
 		at := e.beginTag(1000)
-		e.bytes(true, false, m.Mirror)
 		e.endTag(at)
 	}
-	if len(m.Backup) > 0 {
+	if m.RetiredBackup {
 		at := e.beginTag(1001)
-		e.arrayLen(true, len(m.Backup), false)
-		for i := range m.Backup {
-			m.Backup[i].encode(e, version)
-		}
 		e.endTag(at)
 	}
 }
@@ -83,15 +78,17 @@ func (m *UpdateFeaturesRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.ValidateOnly = false
 	}
-	m.Mirror = nil
-	m.Backup = m.Backup[:0]
+	m.RetiredMirror = false
+	m.RetiredBackup = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
-			m.Mirror = d.bytes(true, false)
+			m.RetiredMirror = true
+			d.take(d.Remaining())
 		case tag == 1001:
-			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 26), version)
+			m.RetiredBackup = true
+			d.take(d.Remaining())
 		default:
 			d.skipRest()
 		}
@@ -140,115 +137,12 @@ func (m *UpdateFeaturesRequestFeatureUpdateKey) decode(d *Decoder, version int16
 	d.skipTags()
 }
 
-// UpdateFeaturesRequestBackupChange is part of UpdateFeaturesRequest.
-type UpdateFeaturesRequestBackupChange struct {
-	Action int8 // v0+
-	// Names or topic IDs. None restores all topics, and also ACLs, quotas and group configs.
-	Topics []string // v0+
-	// The bucket. Empty for remote.storage.url.
-	Url string // v0+
-	// Needed only if several of the bucket's backups qualify.
-	BackupId string // v0+
-	// Selects a checkpoint by its number, or the last one up to a time in Unix ms. Both are 0 for the newest.
-	Checkpoint int64 // v0+
-	AtMs       int64 // v0+
-	// Another name for the only one of Topics.
-	NewName string // v0+
-	// A topic that has records is skipped, and is no blocker.
-	SkipExisting bool // v0+
-	// Applies the original retention limits, which may delete restored records at once.
-	OriginalRetention bool // v0+
-	// A partition begins after its last missing or corrupt object.
-	AcceptLoss bool // v0+
-	// Restore although the estimated size exceeds the free space.
-	IgnoreSpace bool // v0+
-	// An existing topic is backed up and deleted, and is no blocker. This needs DELETE on the existing topic.
-	Replace bool // v0+, tag 0
-}
-
-// The values of UpdateFeaturesRequestBackupChange.Action.
-const (
-	// Writes a checkpoint now.
-	BackupCheckpoint int8 = 1
-	// Begins to restore Topics. Repeating it is harmless.
-	BackupRestore int8 = 2
-	// Deletes those of Topics that are being restored or, for none, all that are.
-	BackupCancel int8 = 3
-	// Leaves the backup as it is, and begins another.
-	BackupReset int8 = 4
-	// Gives up the evicted records of Topics that the bucket lacks, so that consumers move past their offsets.
-	BackupAcceptLoss int8 = 5
-	// Applies a lower backup.retention.ms now, instead of a day after the change.
-	BackupExpire int8 = 6
-	// Changes nothing, and returns the checkpoints and the deleted topics. It needs only DESCRIBE on the cluster.
-	BackupList int8 = 7
-)
-
-// Default sets every field to Kafka's default.
-func (m *UpdateFeaturesRequestBackupChange) Default() {
-	*m = UpdateFeaturesRequestBackupChange{}
-}
-
-func (m *UpdateFeaturesRequestBackupChange) encode(e *Encoder, _ int16) {
-	e.Int8(m.Action)
-	e.arrayLen(true, len(m.Topics), false)
-	e.strings(true, m.Topics)
-	e.string(true, m.Url)
-	e.string(true, m.BackupId)
-	e.Int64(m.Checkpoint)
-	e.Int64(m.AtMs)
-	e.string(true, m.NewName)
-	e.Bool(m.SkipExisting)
-	e.Bool(m.OriginalRetention)
-	e.Bool(m.AcceptLoss)
-	e.Bool(m.IgnoreSpace)
-	tags := uint32(0)
-	if m.Replace {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.Replace {
-		at := e.beginTag(0)
-		e.Bool(m.Replace)
-		e.endTag(at)
-	}
-}
-
-func (m *UpdateFeaturesRequestBackupChange) decode(d *Decoder, _ int16) {
-	m.Action = d.Int8()
-	m.Topics = d.strings(true, m.Topics, d.arrayLen(true, false, 1))
-	m.Url = d.string(true, m.Url)
-	m.BackupId = d.string(true, m.BackupId)
-	m.Checkpoint = d.Int64()
-	m.AtMs = d.Int64()
-	m.NewName = d.string(true, m.NewName)
-	m.SkipExisting = d.Bool()
-	m.OriginalRetention = d.Bool()
-	m.AcceptLoss = d.Bool()
-	m.IgnoreSpace = d.Bool()
-	m.Replace = false
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.Replace = d.Bool()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
 // UpdateFeaturesResponse is the response of API key 57, versions 0-2, flexible 0+.
 type UpdateFeaturesResponse struct {
 	ThrottleTimeMs int32                                          // v0+
 	ErrorCode      int16                                          // v0+
 	ErrorMessage   *string                                        // v0+, nullable
 	Results        []UpdateFeaturesResponseUpdatableFeatureResult // v0-1
-	// The ManageMirrorResponse, if one was requested and understood.
-	Mirror []byte // v0+, tag 1000, Jocko extension
-	// One result, if a change to the backup was requested and understood.
-	Backup []UpdateFeaturesResponseBackupResult // v0+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -291,27 +185,7 @@ func (m *UpdateFeaturesResponse) encode(e *Encoder, version int16) {
 			m.Results[i].encode(e, version)
 		}
 	}
-	tags := uint32(0)
-	if len(m.Mirror) > 0 {
-		tags++
-	}
-	if len(m.Backup) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if len(m.Mirror) > 0 {
-		at := e.beginTag(1000)
-		e.bytes(true, false, m.Mirror)
-		e.endTag(at)
-	}
-	if len(m.Backup) > 0 {
-		at := e.beginTag(1001)
-		e.arrayLen(true, len(m.Backup), false)
-		for i := range m.Backup {
-			m.Backup[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
+	e.UVarint(0)
 }
 
 func (m *UpdateFeaturesResponse) decode(d *Decoder, version int16) {
@@ -323,20 +197,7 @@ func (m *UpdateFeaturesResponse) decode(d *Decoder, version int16) {
 	} else {
 		m.Results = m.Results[:0]
 	}
-	m.Mirror = nil
-	m.Backup = m.Backup[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 1000:
-			m.Mirror = d.bytes(true, false)
-		case tag == 1001:
-			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 29), version)
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
+	d.skipTags()
 }
 
 // UpdateFeaturesResponseUpdatableFeatureResult is part of UpdateFeaturesResponse.
@@ -362,270 +223,5 @@ func (m *UpdateFeaturesResponseUpdatableFeatureResult) decode(d *Decoder, _ int1
 	m.Feature = d.string(true, m.Feature)
 	m.ErrorCode = d.Int16()
 	m.ErrorMessage = d.nullString(true, true, m.ErrorMessage)
-	d.skipTags()
-}
-
-// UpdateFeaturesResponseBackupResult is part of UpdateFeaturesResponse.
-type UpdateFeaturesResponseBackupResult struct {
-	BackupId string // v0+
-	// The checkpoint that was written, or the newest that is restored, and its time in Unix ms.
-	Checkpoint int64 // v0+
-	TimeMs     int64 // v0+
-	// What prevents a restore, which then changes nothing, or what a new checkpoint lacks.
-	Blockers []string // v0+
-	// What a restore does not bring back, or the ranges whose loss is accepted.
-	Notes      []string                              // v0+
-	Topics     []UpdateFeaturesResponseRestoredTopic // v0+
-	AclCount   int32                                 // v0+
-	QuotaCount int32                                 // v0+
-	// The ACLs that a restore creates.
-	Acls []string // v0+, tag 0
-	// The groups that have members, and must be stopped before the restore.
-	RunningGroups []string // v0+, tag 1
-	// The Kafka Streams applications that must delete their local state.
-	StreamsApplications []string // v0+, tag 2
-	// All checkpoints for BackupList, newest first, or those that expire for BackupExpire, oldest first.
-	Checkpoints []UpdateFeaturesResponseListedCheckpoint // v0+, tag 3
-}
-
-// Default sets every field to Kafka's default.
-func (m *UpdateFeaturesResponseBackupResult) Default() {
-	*m = UpdateFeaturesResponseBackupResult{}
-}
-
-func (m *UpdateFeaturesResponseBackupResult) encode(e *Encoder, version int16) {
-	e.string(true, m.BackupId)
-	e.Int64(m.Checkpoint)
-	e.Int64(m.TimeMs)
-	e.arrayLen(true, len(m.Blockers), false)
-	e.strings(true, m.Blockers)
-	e.arrayLen(true, len(m.Notes), false)
-	e.strings(true, m.Notes)
-	e.arrayLen(true, len(m.Topics), false)
-	for i := range m.Topics {
-		m.Topics[i].encode(e, version)
-	}
-	e.Int32(m.AclCount)
-	e.Int32(m.QuotaCount)
-	tags := uint32(0)
-	if len(m.Acls) > 0 {
-		tags++
-	}
-	if len(m.RunningGroups) > 0 {
-		tags++
-	}
-	if len(m.StreamsApplications) > 0 {
-		tags++
-	}
-	if len(m.Checkpoints) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if len(m.Acls) > 0 {
-		at := e.beginTag(0)
-		e.arrayLen(true, len(m.Acls), false)
-		e.strings(true, m.Acls)
-		e.endTag(at)
-	}
-	if len(m.RunningGroups) > 0 {
-		at := e.beginTag(1)
-		e.arrayLen(true, len(m.RunningGroups), false)
-		e.strings(true, m.RunningGroups)
-		e.endTag(at)
-	}
-	if len(m.StreamsApplications) > 0 {
-		at := e.beginTag(2)
-		e.arrayLen(true, len(m.StreamsApplications), false)
-		e.strings(true, m.StreamsApplications)
-		e.endTag(at)
-	}
-	if len(m.Checkpoints) > 0 {
-		at := e.beginTag(3)
-		e.arrayLen(true, len(m.Checkpoints), false)
-		for i := range m.Checkpoints {
-			m.Checkpoints[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
-}
-
-func (m *UpdateFeaturesResponseBackupResult) decode(d *Decoder, version int16) {
-	m.BackupId = d.string(true, m.BackupId)
-	m.Checkpoint = d.Int64()
-	m.TimeMs = d.Int64()
-	m.Blockers = d.strings(true, m.Blockers, d.arrayLen(true, false, 1))
-	m.Notes = d.strings(true, m.Notes, d.arrayLen(true, false, 1))
-	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 45), version)
-	m.AclCount = d.Int32()
-	m.QuotaCount = d.Int32()
-	m.Acls = m.Acls[:0]
-	m.RunningGroups = m.RunningGroups[:0]
-	m.StreamsApplications = m.StreamsApplications[:0]
-	m.Checkpoints = m.Checkpoints[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.Acls = d.strings(true, m.Acls, d.arrayLen(true, false, 1))
-		case tag == 1:
-			m.RunningGroups = d.strings(true, m.RunningGroups, d.arrayLen(true, false, 1))
-		case tag == 2:
-			m.StreamsApplications = d.strings(true, m.StreamsApplications, d.arrayLen(true, false, 1))
-		case tag == 3:
-			m.Checkpoints = decodeStructs(d, m.Checkpoints, d.arrayLen(true, false, 18), version)
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// UpdateFeaturesResponseRestoredTopic is part of UpdateFeaturesResponse.
-type UpdateFeaturesResponseRestoredTopic struct {
-	Name       string // v0+
-	SourceName string // v0+
-	// new, resumed, restored (by an earlier request), skipped (it exists), canceled or, in a listing, deleted.
-	State      string // v0+
-	Checkpoint int64  // v0+
-	// The backup has all records from before this time. 0 if it never had all.
-	CompleteMs     int64 // v0+
-	PartitionCount int32 // v0+
-	Offsets        int64 // v0+
-	// Of one replica, estimated.
-	Bytes      int64 // v0+
-	GroupCount int32 // v0+
-	// The original retention limits that the topic does not get, as name=value.
-	Retention []string // v0+
-	// The ID that the topic has in the backup.
-	SourceId UUID // v0+, tag 0
-	// The topic is from its final checkpoint, which was written just before its deletion, and after the ordinary checkpoint Checkpoint.
-	IsFinal bool // v0+, tag 1
-	// Why the topic may lack records, or may be from another moment than the other topics. Empty if the topic is exact.
-	Inexact string // v0+, tag 2
-	// The ID and the size of the existing topic that the restore deletes, or zero.
-	ReplacedId      UUID  // v0+, tag 3
-	ReplacedOffsets int64 // v0+, tag 4
-}
-
-// Default sets every field to Kafka's default.
-func (m *UpdateFeaturesResponseRestoredTopic) Default() {
-	*m = UpdateFeaturesResponseRestoredTopic{}
-}
-
-func (m *UpdateFeaturesResponseRestoredTopic) encode(e *Encoder, _ int16) {
-	e.string(true, m.Name)
-	e.string(true, m.SourceName)
-	e.string(true, m.State)
-	e.Int64(m.Checkpoint)
-	e.Int64(m.CompleteMs)
-	e.Int32(m.PartitionCount)
-	e.Int64(m.Offsets)
-	e.Int64(m.Bytes)
-	e.Int32(m.GroupCount)
-	e.arrayLen(true, len(m.Retention), false)
-	e.strings(true, m.Retention)
-	tags := uint32(0)
-	if m.SourceId != (UUID{}) {
-		tags++
-	}
-	if m.IsFinal {
-		tags++
-	}
-	if m.Inexact != "" {
-		tags++
-	}
-	if m.ReplacedId != (UUID{}) {
-		tags++
-	}
-	if m.ReplacedOffsets != 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.SourceId != (UUID{}) {
-		at := e.beginTag(0)
-		e.UUID(m.SourceId)
-		e.endTag(at)
-	}
-	if m.IsFinal {
-		at := e.beginTag(1)
-		e.Bool(m.IsFinal)
-		e.endTag(at)
-	}
-	if m.Inexact != "" {
-		at := e.beginTag(2)
-		e.string(true, m.Inexact)
-		e.endTag(at)
-	}
-	if m.ReplacedId != (UUID{}) {
-		at := e.beginTag(3)
-		e.UUID(m.ReplacedId)
-		e.endTag(at)
-	}
-	if m.ReplacedOffsets != 0 {
-		at := e.beginTag(4)
-		e.Int64(m.ReplacedOffsets)
-		e.endTag(at)
-	}
-}
-
-func (m *UpdateFeaturesResponseRestoredTopic) decode(d *Decoder, _ int16) {
-	m.Name = d.string(true, m.Name)
-	m.SourceName = d.string(true, m.SourceName)
-	m.State = d.string(true, m.State)
-	m.Checkpoint = d.Int64()
-	m.CompleteMs = d.Int64()
-	m.PartitionCount = d.Int32()
-	m.Offsets = d.Int64()
-	m.Bytes = d.Int64()
-	m.GroupCount = d.Int32()
-	m.Retention = d.strings(true, m.Retention, d.arrayLen(true, false, 1))
-	m.SourceId = UUID{}
-	m.IsFinal = false
-	m.Inexact = ""
-	m.ReplacedId = UUID{}
-	m.ReplacedOffsets = 0
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.SourceId = d.UUID()
-		case tag == 1:
-			m.IsFinal = d.Bool()
-		case tag == 2:
-			m.Inexact = d.string(true, m.Inexact)
-		case tag == 3:
-			m.ReplacedId = d.UUID()
-		case tag == 4:
-			m.ReplacedOffsets = d.Int64()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// UpdateFeaturesResponseListedCheckpoint is part of UpdateFeaturesResponse.
-type UpdateFeaturesResponseListedCheckpoint struct {
-	Number    int64 // v0+
-	TimeMs    int64 // v0+
-	IsInexact bool  // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *UpdateFeaturesResponseListedCheckpoint) Default() {
-	*m = UpdateFeaturesResponseListedCheckpoint{}
-}
-
-func (m *UpdateFeaturesResponseListedCheckpoint) encode(e *Encoder, _ int16) {
-	e.Int64(m.Number)
-	e.Int64(m.TimeMs)
-	e.Bool(m.IsInexact)
-	e.UVarint(0)
-}
-
-func (m *UpdateFeaturesResponseListedCheckpoint) decode(d *Decoder, _ int16) {
-	m.Number = d.Int64()
-	m.TimeMs = d.Int64()
-	m.IsInexact = d.Bool()
 	d.skipTags()
 }

@@ -7,48 +7,29 @@ type DescribeClusterRequest struct {
 	IncludeClusterAuthorizedOperations bool // v0+
 	EndpointType                       int8 // v1+, default 1
 	IncludeFencedBrokers               bool // v2+
-	// Requests Health, which needs DESCRIBE on the cluster.
+	// For a node of 1.0.0, in place of DescribeHealth.
 	IncludeHealth bool // v0+, tag 1000, Jocko extension
-	// Requests the History of this broker, with one of the HistoryOf codes. 0 requests none.
-	HistoryScope int8 // v0+, tag 1001, Jocko extension
-	// The topic or the group of HistoryScope.
-	HistoryName string // v0+, tag 1002, Jocko extension
+	// The tools of 1.0.0 send it in place of DescribeHistory.
+	RetiredHistory bool // v0+, tag 1001, Jocko extension
 	// Requests Release.
 	IncludeRelease bool // v0+, tag 1003, Jocko extension
 	// Requests Nodes.
 	IncludeNodes bool // v0+, tag 1004, Jocko extension
-	// The HTTP method of a request to the schema registry, which is served as the connection's principal. The registry's
-	// permissions apply. Empty for none.
+	// For a node of 1.0.0, in place of the Method of QueryRegistry.
 	RegistryMethod string // v0+, tag 1005, Jocko extension
-	// The escaped path and the query of that request.
+	// For a node of 1.0.0, in place of the Target of QueryRegistry.
 	RegistryTarget string // v0+, tag 1006, Jocko extension
-	// The body of that request.
+	// For a node of 1.0.0, in place of the Body of QueryRegistry.
 	RegistryBody []byte // v0+, tag 1007, Jocko extension
-	// Requests Mirrors, which needs DESCRIBE on the cluster.
-	IncludeMirrors bool // v0+, tag 1008, Jocko extension
-	// The mirror to describe with its partitions. Empty for all mirrors.
-	MirrorName string // v0+, tag 1009, Jocko extension
-	// Requests Backup, which needs DESCRIBE on the cluster.
-	IncludeBackup bool // v0+, tag 1010, Jocko extension
-	// The topics to describe in Backup.
-	BackupTopics []string // v0+, tag 1011, Jocko extension
-	// Requests Tiers, which omits the topics on which the client lacks DESCRIBE.
-	IncludeTiers bool // v0+, tag 1012, Jocko extension
-	// The topics to describe in Tiers. Empty for all topics.
-	TierTopics []string // v0+, tag 1013, Jocko extension
-	// Between brokers: the sender cannot reach the controller, and asks the receiver to forward the request.
+	// The tools of 1.0.0 send it in place of DescribeMirrors.
+	RetiredMirrors bool // v0+, tag 1008, Jocko extension
+	// The tools of 1.0.0 send it in place of DescribeBackup.
+	RetiredBackup bool // v0+, tag 1010, Jocko extension
+	// The tools of 1.0.0 send it in place of DescribeTiers.
+	RetiredTiers bool // v0+, tag 1012, Jocko extension
+	// For a node of 1.0.0, in place of the Relay of DescribeHealth.
 	Relay bool // v0+, tag 10000, Jocko extension
 }
-
-// The values of DescribeClusterRequest.HistoryScope.
-const (
-	// All series, and the ranks. It needs DESCRIBE on the cluster.
-	HistoryOfBroker int8 = 1
-	// The traffic of a topic. It needs DESCRIBE on the topic.
-	HistoryOfTopic int8 = 2
-	// The lag of a group. It needs DESCRIBE on the group.
-	HistoryOfGroup int8 = 3
-)
 
 // Default sets every field to Kafka's default.
 func (m *DescribeClusterRequest) Default() {
@@ -92,10 +73,7 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if m.IncludeHealth {
 		tags++
 	}
-	if m.HistoryScope != 0 {
-		tags++
-	}
-	if m.HistoryName != "" {
+	if m.RetiredHistory {
 		tags++
 	}
 	if m.IncludeRelease {
@@ -113,22 +91,13 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 	if len(m.RegistryBody) > 0 {
 		tags++
 	}
-	if m.IncludeMirrors {
+	if m.RetiredMirrors {
 		tags++
 	}
-	if m.MirrorName != "" {
+	if m.RetiredBackup {
 		tags++
 	}
-	if m.IncludeBackup {
-		tags++
-	}
-	if len(m.BackupTopics) > 0 {
-		tags++
-	}
-	if m.IncludeTiers {
-		tags++
-	}
-	if len(m.TierTopics) > 0 {
+	if m.RetiredTiers {
 		tags++
 	}
 	if m.Relay {
@@ -140,14 +109,8 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 		e.Bool(m.IncludeHealth)
 		e.endTag(at)
 	}
-	if m.HistoryScope != 0 {
+	if m.RetiredHistory {
 		at := e.beginTag(1001)
-		e.Int8(m.HistoryScope)
-		e.endTag(at)
-	}
-	if m.HistoryName != "" {
-		at := e.beginTag(1002)
-		e.string(true, m.HistoryName)
 		e.endTag(at)
 	}
 	if m.IncludeRelease {
@@ -175,36 +138,16 @@ func (m *DescribeClusterRequest) encode(e *Encoder, version int16) {
 		e.bytes(true, false, m.RegistryBody)
 		e.endTag(at)
 	}
-	if m.IncludeMirrors {
+	if m.RetiredMirrors {
 		at := e.beginTag(1008)
-		e.Bool(m.IncludeMirrors)
 		e.endTag(at)
 	}
-	if m.MirrorName != "" {
-		at := e.beginTag(1009)
-		e.string(true, m.MirrorName)
-		e.endTag(at)
-	}
-	if m.IncludeBackup {
+	if m.RetiredBackup {
 		at := e.beginTag(1010)
-		e.Bool(m.IncludeBackup)
 		e.endTag(at)
 	}
-	if len(m.BackupTopics) > 0 {
-		at := e.beginTag(1011)
-		e.arrayLen(true, len(m.BackupTopics), false)
-		e.strings(true, m.BackupTopics)
-		e.endTag(at)
-	}
-	if m.IncludeTiers {
+	if m.RetiredTiers {
 		at := e.beginTag(1012)
-		e.Bool(m.IncludeTiers)
-		e.endTag(at)
-	}
-	if len(m.TierTopics) > 0 {
-		at := e.beginTag(1013)
-		e.arrayLen(true, len(m.TierTopics), false)
-		e.strings(true, m.TierTopics)
 		e.endTag(at)
 	}
 	if m.Relay {
@@ -227,19 +170,15 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 		m.IncludeFencedBrokers = false
 	}
 	m.IncludeHealth = false
-	m.HistoryScope = 0
-	m.HistoryName = ""
+	m.RetiredHistory = false
 	m.IncludeRelease = false
 	m.IncludeNodes = false
 	m.RegistryMethod = ""
 	m.RegistryTarget = ""
 	m.RegistryBody = nil
-	m.IncludeMirrors = false
-	m.MirrorName = ""
-	m.IncludeBackup = false
-	m.BackupTopics = m.BackupTopics[:0]
-	m.IncludeTiers = false
-	m.TierTopics = m.TierTopics[:0]
+	m.RetiredMirrors = false
+	m.RetiredBackup = false
+	m.RetiredTiers = false
 	m.Relay = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
@@ -247,9 +186,8 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 		case tag == 1000:
 			m.IncludeHealth = d.Bool()
 		case tag == 1001:
-			m.HistoryScope = d.Int8()
-		case tag == 1002:
-			m.HistoryName = d.string(true, m.HistoryName)
+			m.RetiredHistory = true
+			d.take(d.Remaining())
 		case tag == 1003:
 			m.IncludeRelease = d.Bool()
 		case tag == 1004:
@@ -261,17 +199,14 @@ func (m *DescribeClusterRequest) decode(d *Decoder, version int16) {
 		case tag == 1007:
 			m.RegistryBody = d.bytes(true, false)
 		case tag == 1008:
-			m.IncludeMirrors = d.Bool()
-		case tag == 1009:
-			m.MirrorName = d.string(true, m.MirrorName)
+			m.RetiredMirrors = true
+			d.take(d.Remaining())
 		case tag == 1010:
-			m.IncludeBackup = d.Bool()
-		case tag == 1011:
-			m.BackupTopics = d.strings(true, m.BackupTopics, d.arrayLen(true, false, 1))
+			m.RetiredBackup = true
+			d.take(d.Remaining())
 		case tag == 1012:
-			m.IncludeTiers = d.Bool()
-		case tag == 1013:
-			m.TierTopics = d.strings(true, m.TierTopics, d.arrayLen(true, false, 1))
+			m.RetiredTiers = true
+			d.take(d.Remaining())
 		case tag == 10000:
 			m.Relay = d.Bool()
 		default:
@@ -291,25 +226,16 @@ type DescribeClusterResponse struct {
 	ControllerId                int32                                          // v0+, default -1
 	Brokers                     []DescribeClusterResponseDescribeClusterBroker // v0+
 	ClusterAuthorizedOperations int32                                          // v0+, default -2147483648
-	// One health.Report, if it was requested and understood.
-	Health []DescribeClusterResponseHealthReport // v0+, tag 1000, Jocko extension
-	// One history, if it was requested and understood. Each series is empty or has SampleCount values, oldest first. A value is
-	// -1 if it is unknown.
-	History []DescribeClusterResponseHistory // v0+, tag 1001, Jocko extension
+	// One report, in response to IncludeHealth.
+	Health []HealthReport // v0+, tag 1000, Jocko extension
 	// The version of this broker's binary. It is empty without DESCRIBE on the cluster.
 	Release string // v0+, tag 1002, Jocko extension
 	// The members that have only one of the two roles. ControllerId is never a dedicated controller, because clients connect to it.
 	Nodes []DescribeClusterResponseDedicatedNode // v0+, tag 1003, Jocko extension
-	// The HTTP status of the schema registry's response, or 0 if this broker has no registry.
+	// In response to RegistryMethod: the HTTP status, or 0 if this broker has no registry.
 	RegistryStatus int16 // v0+, tag 1004, Jocko extension
-	// The body of that response.
+	// In response to RegistryMethod: the HTTP body.
 	RegistryBody []byte // v0+, tag 1005, Jocko extension
-	// The ManageMirrorResponse of version 0 for MirrorDescribe, if it was requested and understood.
-	Mirrors []byte // v0+, tag 1006, Jocko extension
-	// One status, if it was requested and understood. Times are in Unix ms, or 0 for never.
-	Backup []DescribeClusterResponseBackupStatus // v0+, tag 1007, Jocko extension
-	// The topics that have tiered partitions, according to this broker's metadata.
-	Tiers []DescribeClusterResponseTieredTopic // v0+, tag 1008, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -360,9 +286,6 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.Health) > 0 {
 		tags++
 	}
-	if len(m.History) > 0 {
-		tags++
-	}
 	if m.Release != "" {
 		tags++
 	}
@@ -375,29 +298,12 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 	if len(m.RegistryBody) > 0 {
 		tags++
 	}
-	if len(m.Mirrors) > 0 {
-		tags++
-	}
-	if len(m.Backup) > 0 {
-		tags++
-	}
-	if len(m.Tiers) > 0 {
-		tags++
-	}
 	e.UVarint(tags)
 	if len(m.Health) > 0 {
 		at := e.beginTag(1000)
 		e.arrayLen(true, len(m.Health), false)
 		for i := range m.Health {
 			m.Health[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
-	if len(m.History) > 0 {
-		at := e.beginTag(1001)
-		e.arrayLen(true, len(m.History), false)
-		for i := range m.History {
-			m.History[i].encode(e, version)
 		}
 		e.endTag(at)
 	}
@@ -424,27 +330,6 @@ func (m *DescribeClusterResponse) encode(e *Encoder, version int16) {
 		e.bytes(true, false, m.RegistryBody)
 		e.endTag(at)
 	}
-	if len(m.Mirrors) > 0 {
-		at := e.beginTag(1006)
-		e.bytes(true, false, m.Mirrors)
-		e.endTag(at)
-	}
-	if len(m.Backup) > 0 {
-		at := e.beginTag(1007)
-		e.arrayLen(true, len(m.Backup), false)
-		for i := range m.Backup {
-			m.Backup[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
-	if len(m.Tiers) > 0 {
-		at := e.beginTag(1008)
-		e.arrayLen(true, len(m.Tiers), false)
-		for i := range m.Tiers {
-			m.Tiers[i].encode(e, version)
-		}
-		e.endTag(at)
-	}
 }
 
 func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
@@ -461,21 +346,15 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 	m.Brokers = decodeStructs(d, m.Brokers, d.arrayLen(true, false, 11), version)
 	m.ClusterAuthorizedOperations = d.Int32()
 	m.Health = m.Health[:0]
-	m.History = m.History[:0]
 	m.Release = ""
 	m.Nodes = m.Nodes[:0]
 	m.RegistryStatus = 0
 	m.RegistryBody = nil
-	m.Mirrors = nil
-	m.Backup = m.Backup[:0]
-	m.Tiers = m.Tiers[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.Health = decodeStructs(d, m.Health, d.arrayLen(true, false, 27), version)
-		case tag == 1001:
-			m.History = decodeStructs(d, m.History, d.arrayLen(true, false, 27), version)
 		case tag == 1002:
 			m.Release = d.string(true, m.Release)
 		case tag == 1003:
@@ -484,12 +363,6 @@ func (m *DescribeClusterResponse) decode(d *Decoder, version int16) {
 			m.RegistryStatus = d.Int16()
 		case tag == 1005:
 			m.RegistryBody = d.bytes(true, false)
-		case tag == 1006:
-			m.Mirrors = d.bytes(true, false)
-		case tag == 1007:
-			m.Backup = decodeStructs(d, m.Backup, d.arrayLen(true, false, 72), version)
-		case tag == 1008:
-			m.Tiers = decodeStructs(d, m.Tiers, d.arrayLen(true, false, 3), version)
 		default:
 			d.skipRest()
 		}
@@ -535,305 +408,6 @@ func (m *DescribeClusterResponseDescribeClusterBroker) decode(d *Decoder, versio
 	d.skipTags()
 }
 
-// DescribeClusterResponseHealthReport is part of DescribeClusterResponse.
-type DescribeClusterResponseHealthReport struct {
-	Status         string                               // v0+
-	ControllerId   int32                                // v0+
-	ReportedBy     int32                                // v0+
-	MetadataAgeMs  int64                                // v0+
-	BrokersUp      []int32                              // v0+
-	BrokersDown    []int32                              // v0+
-	Voters         []int32                              // v0+
-	VotersDown     []int32                              // v0+
-	PartitionCount int32                                // v0+
-	Causes         []DescribeClusterResponseHealthCause // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseHealthReport) Default() {
-	*m = DescribeClusterResponseHealthReport{}
-}
-
-func (m *DescribeClusterResponseHealthReport) encode(e *Encoder, version int16) {
-	e.string(true, m.Status)
-	e.Int32(m.ControllerId)
-	e.Int32(m.ReportedBy)
-	e.Int64(m.MetadataAgeMs)
-	e.arrayLen(true, len(m.BrokersUp), false)
-	e.int32s(m.BrokersUp)
-	e.arrayLen(true, len(m.BrokersDown), false)
-	e.int32s(m.BrokersDown)
-	e.arrayLen(true, len(m.Voters), false)
-	e.int32s(m.Voters)
-	e.arrayLen(true, len(m.VotersDown), false)
-	e.int32s(m.VotersDown)
-	e.Int32(m.PartitionCount)
-	e.arrayLen(true, len(m.Causes), false)
-	for i := range m.Causes {
-		m.Causes[i].encode(e, version)
-	}
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseHealthReport) decode(d *Decoder, version int16) {
-	m.Status = d.string(true, m.Status)
-	m.ControllerId = d.Int32()
-	m.ReportedBy = d.Int32()
-	m.MetadataAgeMs = d.Int64()
-	m.BrokersUp = d.int32s(m.BrokersUp, d.arrayLen(true, false, 4))
-	m.BrokersDown = d.int32s(m.BrokersDown, d.arrayLen(true, false, 4))
-	m.Voters = d.int32s(m.Voters, d.arrayLen(true, false, 4))
-	m.VotersDown = d.int32s(m.VotersDown, d.arrayLen(true, false, 4))
-	m.PartitionCount = d.Int32()
-	m.Causes = decodeStructs(d, m.Causes, d.arrayLen(true, false, 10), version)
-	d.skipTags()
-}
-
-// DescribeClusterResponseHealthCause is part of DescribeClusterResponse.
-type DescribeClusterResponseHealthCause struct {
-	Kind       string                                 // v0+
-	Status     string                                 // v0+
-	Summary    string                                 // v0+
-	FaultCount int32                                  // v0+
-	Subjects   []DescribeClusterResponseHealthSubject // v0+
-	Symptoms   []DescribeClusterResponseHealthSymptom // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseHealthCause) Default() {
-	*m = DescribeClusterResponseHealthCause{}
-}
-
-func (m *DescribeClusterResponseHealthCause) encode(e *Encoder, version int16) {
-	e.string(true, m.Kind)
-	e.string(true, m.Status)
-	e.string(true, m.Summary)
-	e.Int32(m.FaultCount)
-	e.arrayLen(true, len(m.Subjects), false)
-	for i := range m.Subjects {
-		m.Subjects[i].encode(e, version)
-	}
-	e.arrayLen(true, len(m.Symptoms), false)
-	for i := range m.Symptoms {
-		m.Symptoms[i].encode(e, version)
-	}
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseHealthCause) decode(d *Decoder, version int16) {
-	m.Kind = d.string(true, m.Kind)
-	m.Status = d.string(true, m.Status)
-	m.Summary = d.string(true, m.Summary)
-	m.FaultCount = d.Int32()
-	m.Subjects = decodeStructs(d, m.Subjects, d.arrayLen(true, false, 12), version)
-	m.Symptoms = decodeStructs(d, m.Symptoms, d.arrayLen(true, false, 3), version)
-	d.skipTags()
-}
-
-// DescribeClusterResponseHealthSubject is part of DescribeClusterResponse.
-type DescribeClusterResponseHealthSubject struct {
-	BrokerId int32  // v0+
-	LogDir   string // v0+
-	Topic    string // v0+
-	// -1 unless the subject is a partition or a replica.
-	Partition int32  // v0+
-	Detail    string // v0+
-	// Set if BrokerId is a dedicated controller.
-	IsController bool // v0+, tag 0
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseHealthSubject) Default() {
-	*m = DescribeClusterResponseHealthSubject{}
-}
-
-func (m *DescribeClusterResponseHealthSubject) encode(e *Encoder, _ int16) {
-	e.Int32(m.BrokerId)
-	e.string(true, m.LogDir)
-	e.string(true, m.Topic)
-	e.Int32(m.Partition)
-	e.string(true, m.Detail)
-	tags := uint32(0)
-	if m.IsController {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.IsController {
-		at := e.beginTag(0)
-		e.Bool(m.IsController)
-		e.endTag(at)
-	}
-}
-
-func (m *DescribeClusterResponseHealthSubject) decode(d *Decoder, _ int16) {
-	m.BrokerId = d.Int32()
-	m.LogDir = d.string(true, m.LogDir)
-	m.Topic = d.string(true, m.Topic)
-	m.Partition = d.Int32()
-	m.Detail = d.string(true, m.Detail)
-	m.IsController = false
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.IsController = d.Bool()
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// DescribeClusterResponseHealthSymptom is part of DescribeClusterResponse.
-type DescribeClusterResponseHealthSymptom struct {
-	Condition  string                                      // v0+
-	Partitions []DescribeClusterResponseUnhealthyPartition // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseHealthSymptom) Default() {
-	*m = DescribeClusterResponseHealthSymptom{}
-}
-
-func (m *DescribeClusterResponseHealthSymptom) encode(e *Encoder, version int16) {
-	e.string(true, m.Condition)
-	e.arrayLen(true, len(m.Partitions), false)
-	for i := range m.Partitions {
-		m.Partitions[i].encode(e, version)
-	}
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseHealthSymptom) decode(d *Decoder, version int16) {
-	m.Condition = d.string(true, m.Condition)
-	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 6), version)
-	d.skipTags()
-}
-
-// DescribeClusterResponseUnhealthyPartition is part of DescribeClusterResponse.
-type DescribeClusterResponseUnhealthyPartition struct {
-	Topic     string // v0+
-	Partition int32  // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseUnhealthyPartition) Default() {
-	*m = DescribeClusterResponseUnhealthyPartition{}
-}
-
-func (m *DescribeClusterResponseUnhealthyPartition) encode(e *Encoder, _ int16) {
-	e.string(true, m.Topic)
-	e.Int32(m.Partition)
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseUnhealthyPartition) decode(d *Decoder, _ int16) {
-	m.Topic = d.string(true, m.Topic)
-	m.Partition = d.Int32()
-	d.skipTags()
-}
-
-// DescribeClusterResponseHistory is part of DescribeClusterResponse.
-type DescribeClusterResponseHistory struct {
-	IntervalMs int32 // v0+
-	// The time since the newest sample.
-	AgeMs       int64 // v0+
-	SampleCount int32 // v0+
-	// Per interval, like the next two.
-	BytesIn   []int64 // v0+
-	BytesOut  []int64 // v0+
-	RecordsIn []int64 // v0+
-	// In microseconds, or 0 without requests, like the next three. A fetch's wait for records is not included.
-	ProduceP50Us []int64 // v0+
-	ProduceP99Us []int64 // v0+
-	FetchP50Us   []int64 // v0+
-	FetchP99Us   []int64 // v0+
-	// In records, for the groups that this broker coordinated.
-	Lag []int64 // v0+
-	// The indexes at which Lag is a lower bound.
-	PartialLags []int32 // v0+
-	// The busiest topics and the largest lags in the newest sample, as far as the client may describe them.
-	Ranks []DescribeClusterResponseHistoryRank // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseHistory) Default() {
-	*m = DescribeClusterResponseHistory{}
-}
-
-func (m *DescribeClusterResponseHistory) encode(e *Encoder, version int16) {
-	e.Int32(m.IntervalMs)
-	e.Int64(m.AgeMs)
-	e.Int32(m.SampleCount)
-	e.arrayLen(true, len(m.BytesIn), false)
-	e.int64s(m.BytesIn)
-	e.arrayLen(true, len(m.BytesOut), false)
-	e.int64s(m.BytesOut)
-	e.arrayLen(true, len(m.RecordsIn), false)
-	e.int64s(m.RecordsIn)
-	e.arrayLen(true, len(m.ProduceP50Us), false)
-	e.int64s(m.ProduceP50Us)
-	e.arrayLen(true, len(m.ProduceP99Us), false)
-	e.int64s(m.ProduceP99Us)
-	e.arrayLen(true, len(m.FetchP50Us), false)
-	e.int64s(m.FetchP50Us)
-	e.arrayLen(true, len(m.FetchP99Us), false)
-	e.int64s(m.FetchP99Us)
-	e.arrayLen(true, len(m.Lag), false)
-	e.int64s(m.Lag)
-	e.arrayLen(true, len(m.PartialLags), false)
-	e.int32s(m.PartialLags)
-	e.arrayLen(true, len(m.Ranks), false)
-	for i := range m.Ranks {
-		m.Ranks[i].encode(e, version)
-	}
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseHistory) decode(d *Decoder, version int16) {
-	m.IntervalMs = d.Int32()
-	m.AgeMs = d.Int64()
-	m.SampleCount = d.Int32()
-	m.BytesIn = d.int64s(m.BytesIn, d.arrayLen(true, false, 8))
-	m.BytesOut = d.int64s(m.BytesOut, d.arrayLen(true, false, 8))
-	m.RecordsIn = d.int64s(m.RecordsIn, d.arrayLen(true, false, 8))
-	m.ProduceP50Us = d.int64s(m.ProduceP50Us, d.arrayLen(true, false, 8))
-	m.ProduceP99Us = d.int64s(m.ProduceP99Us, d.arrayLen(true, false, 8))
-	m.FetchP50Us = d.int64s(m.FetchP50Us, d.arrayLen(true, false, 8))
-	m.FetchP99Us = d.int64s(m.FetchP99Us, d.arrayLen(true, false, 8))
-	m.Lag = d.int64s(m.Lag, d.arrayLen(true, false, 8))
-	m.PartialLags = d.int32s(m.PartialLags, d.arrayLen(true, false, 4))
-	m.Ranks = decodeStructs(d, m.Ranks, d.arrayLen(true, false, 11), version)
-	d.skipTags()
-}
-
-// DescribeClusterResponseHistoryRank is part of DescribeClusterResponse.
-type DescribeClusterResponseHistoryRank struct {
-	IsGroup bool   // v0+
-	Name    string // v0+
-	// Bytes in and out, or records.
-	Value int64 // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseHistoryRank) Default() {
-	*m = DescribeClusterResponseHistoryRank{}
-}
-
-func (m *DescribeClusterResponseHistoryRank) encode(e *Encoder, _ int16) {
-	e.Bool(m.IsGroup)
-	e.string(true, m.Name)
-	e.Int64(m.Value)
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseHistoryRank) decode(d *Decoder, _ int16) {
-	m.IsGroup = d.Bool()
-	m.Name = d.string(true, m.Name)
-	m.Value = d.Int64()
-	d.skipTags()
-}
-
 // DescribeClusterResponseDedicatedNode is part of DescribeClusterResponse.
 type DescribeClusterResponseDedicatedNode struct {
 	NodeId int32 // v0+
@@ -862,229 +436,5 @@ func (m *DescribeClusterResponseDedicatedNode) decode(d *Decoder, _ int16) {
 	m.IsController = d.Bool()
 	m.IsFenced = d.Bool()
 	m.IsActive = d.Bool()
-	d.skipTags()
-}
-
-// DescribeClusterResponseBackupStatus is part of DescribeClusterResponse.
-type DescribeClusterResponseBackupStatus struct {
-	// This broker's remote.storage.url.
-	Url      string // v0+
-	BackupId string // v0+
-	// off, starting (there is no complete checkpoint yet), ok or failing.
-	State string // v0+
-	// Why the last round failed or was incomplete. After a brief error, the state is still ok.
-	Problem      string // v0+
-	Checkpoint   int64  // v0+
-	CheckpointMs int64  // v0+
-	// The age of the most outdated partition's backup.
-	AgeMs          int64 // v0+
-	IntervalMs     int64 // v0+
-	RetentionMs    int64 // v0+
-	TopicCount     int32 // v0+
-	LateTopicCount int32 // v0+
-	// What a restore of everything would download, estimated.
-	Bytes int64 // v0+
-	// Writes and listings, at the recent rate.
-	RequestsPerMonth int64 // v0+
-	// The bucket keeps deleted objects as noncurrent versions, until a lifecycle rule removes them.
-	IsVersioned bool // v0+
-	// For each of BackupTopics, the time up to which it can be restored.
-	TopicsCompleteMs []int64 // v0+
-	// The topics that are being restored, and those of BackupTopics that have been.
-	Restores []DescribeClusterResponseRestoreStatus // v0+
-	// After backup.retention.ms was lowered, checkpoints are still kept for GraceRetentionMs until GraceUntilMs. Both are 0 otherwise.
-	GraceRetentionMs int64 // v0+, tag 0
-	GraceUntilMs     int64 // v0+, tag 1
-	// Those of BackupTopics that are being backed up and are not late, so that a deletion can be expected to upload the rest.
-	IncludedTopics []string // v0+, tag 2
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseBackupStatus) Default() {
-	*m = DescribeClusterResponseBackupStatus{}
-}
-
-func (m *DescribeClusterResponseBackupStatus) encode(e *Encoder, version int16) {
-	e.string(true, m.Url)
-	e.string(true, m.BackupId)
-	e.string(true, m.State)
-	e.string(true, m.Problem)
-	e.Int64(m.Checkpoint)
-	e.Int64(m.CheckpointMs)
-	e.Int64(m.AgeMs)
-	e.Int64(m.IntervalMs)
-	e.Int64(m.RetentionMs)
-	e.Int32(m.TopicCount)
-	e.Int32(m.LateTopicCount)
-	e.Int64(m.Bytes)
-	e.Int64(m.RequestsPerMonth)
-	e.Bool(m.IsVersioned)
-	e.arrayLen(true, len(m.TopicsCompleteMs), false)
-	e.int64s(m.TopicsCompleteMs)
-	e.arrayLen(true, len(m.Restores), false)
-	for i := range m.Restores {
-		m.Restores[i].encode(e, version)
-	}
-	tags := uint32(0)
-	if m.GraceRetentionMs != 0 {
-		tags++
-	}
-	if m.GraceUntilMs != 0 {
-		tags++
-	}
-	if len(m.IncludedTopics) > 0 {
-		tags++
-	}
-	e.UVarint(tags)
-	if m.GraceRetentionMs != 0 {
-		at := e.beginTag(0)
-		e.Int64(m.GraceRetentionMs)
-		e.endTag(at)
-	}
-	if m.GraceUntilMs != 0 {
-		at := e.beginTag(1)
-		e.Int64(m.GraceUntilMs)
-		e.endTag(at)
-	}
-	if len(m.IncludedTopics) > 0 {
-		at := e.beginTag(2)
-		e.arrayLen(true, len(m.IncludedTopics), false)
-		e.strings(true, m.IncludedTopics)
-		e.endTag(at)
-	}
-}
-
-func (m *DescribeClusterResponseBackupStatus) decode(d *Decoder, version int16) {
-	m.Url = d.string(true, m.Url)
-	m.BackupId = d.string(true, m.BackupId)
-	m.State = d.string(true, m.State)
-	m.Problem = d.string(true, m.Problem)
-	m.Checkpoint = d.Int64()
-	m.CheckpointMs = d.Int64()
-	m.AgeMs = d.Int64()
-	m.IntervalMs = d.Int64()
-	m.RetentionMs = d.Int64()
-	m.TopicCount = d.Int32()
-	m.LateTopicCount = d.Int32()
-	m.Bytes = d.Int64()
-	m.RequestsPerMonth = d.Int64()
-	m.IsVersioned = d.Bool()
-	m.TopicsCompleteMs = d.int64s(m.TopicsCompleteMs, d.arrayLen(true, false, 8))
-	m.Restores = decodeStructs(d, m.Restores, d.arrayLen(true, false, 36), version)
-	m.GraceRetentionMs = 0
-	m.GraceUntilMs = 0
-	m.IncludedTopics = m.IncludedTopics[:0]
-	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
-		tag, rest := d.beginTag()
-		switch {
-		case tag == 0:
-			m.GraceRetentionMs = d.Int64()
-		case tag == 1:
-			m.GraceUntilMs = d.Int64()
-		case tag == 2:
-			m.IncludedTopics = d.strings(true, m.IncludedTopics, d.arrayLen(true, false, 1))
-		default:
-			d.skipRest()
-		}
-		d.endTag(rest)
-	}
-}
-
-// DescribeClusterResponseRestoreStatus is part of DescribeClusterResponse.
-type DescribeClusterResponseRestoreStatus struct {
-	Topic string // v0+
-	// restoring, failed (only missing or corrupt objects remain) or restored.
-	State string // v0+
-	// These three are 0 once the topic is restored.
-	Offsets         int64 // v0+
-	RestoredOffsets int64 // v0+
-	Bytes           int64 // v0+
-	// The offsets that the checkpoint has and the restored topic lacks.
-	LostOffsets int64    // v0+
-	Problems    []string // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseRestoreStatus) Default() {
-	*m = DescribeClusterResponseRestoreStatus{}
-}
-
-func (m *DescribeClusterResponseRestoreStatus) encode(e *Encoder, _ int16) {
-	e.string(true, m.Topic)
-	e.string(true, m.State)
-	e.Int64(m.Offsets)
-	e.Int64(m.RestoredOffsets)
-	e.Int64(m.Bytes)
-	e.Int64(m.LostOffsets)
-	e.arrayLen(true, len(m.Problems), false)
-	e.strings(true, m.Problems)
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseRestoreStatus) decode(d *Decoder, _ int16) {
-	m.Topic = d.string(true, m.Topic)
-	m.State = d.string(true, m.State)
-	m.Offsets = d.Int64()
-	m.RestoredOffsets = d.Int64()
-	m.Bytes = d.Int64()
-	m.LostOffsets = d.Int64()
-	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
-	d.skipTags()
-}
-
-// DescribeClusterResponseTieredTopic is part of DescribeClusterResponse.
-type DescribeClusterResponseTieredTopic struct {
-	Topic      string                                   // v0+
-	Partitions []DescribeClusterResponseTieredPartition // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseTieredTopic) Default() {
-	*m = DescribeClusterResponseTieredTopic{}
-}
-
-func (m *DescribeClusterResponseTieredTopic) encode(e *Encoder, version int16) {
-	e.string(true, m.Topic)
-	e.arrayLen(true, len(m.Partitions), false)
-	for i := range m.Partitions {
-		m.Partitions[i].encode(e, version)
-	}
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseTieredTopic) decode(d *Decoder, version int16) {
-	m.Topic = d.string(true, m.Topic)
-	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 29), version)
-	d.skipTags()
-}
-
-// DescribeClusterResponseTieredPartition is part of DescribeClusterResponse.
-type DescribeClusterResponseTieredPartition struct {
-	Partition int32 // v0+
-	// The bucket has the offsets from Start up to End, exclusive.
-	Start int64 // v0+
-	End   int64 // v0+
-	// Their size, estimated.
-	Bytes int64 // v0+
-}
-
-// Default sets every field to Kafka's default.
-func (m *DescribeClusterResponseTieredPartition) Default() {
-	*m = DescribeClusterResponseTieredPartition{}
-}
-
-func (m *DescribeClusterResponseTieredPartition) encode(e *Encoder, _ int16) {
-	e.Int32(m.Partition)
-	e.Int64(m.Start)
-	e.Int64(m.End)
-	e.Int64(m.Bytes)
-	e.UVarint(0)
-}
-
-func (m *DescribeClusterResponseTieredPartition) decode(d *Decoder, _ int16) {
-	m.Partition = d.Int32()
-	m.Start = d.Int64()
-	m.End = d.Int64()
-	m.Bytes = d.Int64()
 	d.skipTags()
 }

@@ -48,6 +48,7 @@ const (
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
 	AddPartitionsToTxn                    Key = 24
+	Admin                                 Key = 250
 	AddOffsetsToTxn                       Key = 25
 	EndTxn                                Key = 26
 	WriteTxnMarkers                       Key = 27
@@ -111,10 +112,39 @@ const (
 	DeleteShareGroupOffsets               Key = 92
 	StreamsGroupTopologyDescriptionUpdate Key = 93
 	UnregisterController                  Key = 94
+	DescribeBackup                        Key = 340
+	ListBackup                            Key = 341
+	CheckpointBackup                      Key = 342
+	ResetBackup                           Key = 343
+	ExpireBackup                          Key = 344
+	RestoreTopics                         Key = 345
+	CancelRestore                         Key = 346
+	AcceptTierLoss                        Key = 347
+	DescribeBalancing                     Key = 310
+	PreviewBalancing                      Key = 311
+	StartBalancing                        Key = 312
+	CancelBalancing                       Key = 313
+	DescribeHealth                        Key = 300
+	DescribeHistory                       Key = 301
+	DescribeTiers                         Key = 302
+	QueryRegistry                         Key = 303
+	DescribeMirrors                       Key = 330
+	CreateMirror                          Key = 331
+	AlterMirror                           Key = 332
+	PauseMirror                           Key = 333
+	ResumeMirror                          Key = 334
+	PromoteMirror                         Key = 335
+	DismissMirrorIncidents                Key = 336
+	DeleteMirror                          Key = 337
+	SalvageReplica                        Key = 320
+	RemoveQuarantined                     Key = 321
 )
 
 // firstInternalKey is the first Jocko-specific key.
 const firstInternalKey = 200
+
+// firstOperationKey is the key of the first admin operation.
+const firstOperationKey = 300
 
 var keys = [...]keyInfo{
 	Produce: {"Produce", 3, 13, 9,
@@ -205,6 +235,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewOffsetForLeaderEpochRequest() }, func() Message { return NewOffsetForLeaderEpochResponse() }},
 	AddPartitionsToTxn: {"AddPartitionsToTxn", 0, 5, 3,
 		func() Message { return NewAddPartitionsToTxnRequest() }, func() Message { return NewAddPartitionsToTxnResponse() }},
+	Admin: {"Admin", 0, 0, 0,
+		func() Message { return NewAdminRequest() }, func() Message { return NewAdminResponse() }},
 	AddOffsetsToTxn: {"AddOffsetsToTxn", 0, 4, 3,
 		func() Message { return NewAddOffsetsToTxnRequest() }, func() Message { return NewAddOffsetsToTxnResponse() }},
 	EndTxn: {"EndTxn", 0, 5, 3,
@@ -331,4 +363,56 @@ var keys = [...]keyInfo{
 		func() Message { return NewStreamsGroupTopologyDescriptionUpdateRequest() }, func() Message { return NewStreamsGroupTopologyDescriptionUpdateResponse() }},
 	UnregisterController: {"UnregisterController", 0, 0, 0,
 		func() Message { return NewUnregisterControllerRequest() }, func() Message { return NewUnregisterControllerResponse() }},
+	DescribeBackup: {"DescribeBackup", 0, 0, 0,
+		func() Message { return NewDescribeBackupRequest() }, func() Message { return NewDescribeBackupResponse() }},
+	ListBackup: {"ListBackup", 0, 0, 0,
+		func() Message { return NewListBackupRequest() }, func() Message { return NewListBackupResponse() }},
+	CheckpointBackup: {"CheckpointBackup", 0, 0, 0,
+		func() Message { return NewCheckpointBackupRequest() }, func() Message { return NewCheckpointBackupResponse() }},
+	ResetBackup: {"ResetBackup", 0, 0, 0,
+		func() Message { return NewResetBackupRequest() }, func() Message { return NewResetBackupResponse() }},
+	ExpireBackup: {"ExpireBackup", 0, 0, 0,
+		func() Message { return NewExpireBackupRequest() }, func() Message { return NewExpireBackupResponse() }},
+	RestoreTopics: {"RestoreTopics", 0, 0, 0,
+		func() Message { return NewRestoreTopicsRequest() }, func() Message { return NewRestoreTopicsResponse() }},
+	CancelRestore: {"CancelRestore", 0, 0, 0,
+		func() Message { return NewCancelRestoreRequest() }, func() Message { return NewCancelRestoreResponse() }},
+	AcceptTierLoss: {"AcceptTierLoss", 0, 0, 0,
+		func() Message { return NewAcceptTierLossRequest() }, func() Message { return NewAcceptTierLossResponse() }},
+	DescribeBalancing: {"DescribeBalancing", 0, 0, 0,
+		func() Message { return NewDescribeBalancingRequest() }, func() Message { return NewDescribeBalancingResponse() }},
+	PreviewBalancing: {"PreviewBalancing", 0, 0, 0,
+		func() Message { return NewPreviewBalancingRequest() }, func() Message { return NewPreviewBalancingResponse() }},
+	StartBalancing: {"StartBalancing", 0, 0, 0,
+		func() Message { return NewStartBalancingRequest() }, func() Message { return NewStartBalancingResponse() }},
+	CancelBalancing: {"CancelBalancing", 0, 0, 0,
+		func() Message { return NewCancelBalancingRequest() }, func() Message { return NewCancelBalancingResponse() }},
+	DescribeHealth: {"DescribeHealth", 0, 0, 0,
+		func() Message { return NewDescribeHealthRequest() }, func() Message { return NewDescribeHealthResponse() }},
+	DescribeHistory: {"DescribeHistory", 0, 0, 0,
+		func() Message { return NewDescribeHistoryRequest() }, func() Message { return NewDescribeHistoryResponse() }},
+	DescribeTiers: {"DescribeTiers", 0, 0, 0,
+		func() Message { return NewDescribeTiersRequest() }, func() Message { return NewDescribeTiersResponse() }},
+	QueryRegistry: {"QueryRegistry", 0, 0, 0,
+		func() Message { return NewQueryRegistryRequest() }, func() Message { return NewQueryRegistryResponse() }},
+	DescribeMirrors: {"DescribeMirrors", 0, 0, 0,
+		func() Message { return NewDescribeMirrorsRequest() }, func() Message { return NewDescribeMirrorsResponse() }},
+	CreateMirror: {"CreateMirror", 0, 0, 0,
+		func() Message { return NewCreateMirrorRequest() }, func() Message { return NewCreateMirrorResponse() }},
+	AlterMirror: {"AlterMirror", 0, 0, 0,
+		func() Message { return NewAlterMirrorRequest() }, func() Message { return NewAlterMirrorResponse() }},
+	PauseMirror: {"PauseMirror", 0, 0, 0,
+		func() Message { return NewPauseMirrorRequest() }, func() Message { return NewPauseMirrorResponse() }},
+	ResumeMirror: {"ResumeMirror", 0, 0, 0,
+		func() Message { return NewResumeMirrorRequest() }, func() Message { return NewResumeMirrorResponse() }},
+	PromoteMirror: {"PromoteMirror", 0, 0, 0,
+		func() Message { return NewPromoteMirrorRequest() }, func() Message { return NewPromoteMirrorResponse() }},
+	DismissMirrorIncidents: {"DismissMirrorIncidents", 0, 0, 0,
+		func() Message { return NewDismissMirrorIncidentsRequest() }, func() Message { return NewDismissMirrorIncidentsResponse() }},
+	DeleteMirror: {"DeleteMirror", 0, 0, 0,
+		func() Message { return NewDeleteMirrorRequest() }, func() Message { return NewDeleteMirrorResponse() }},
+	SalvageReplica: {"SalvageReplica", 0, 0, 0,
+		func() Message { return NewSalvageReplicaRequest() }, func() Message { return NewSalvageReplicaResponse() }},
+	RemoveQuarantined: {"RemoveQuarantined", 0, 0, 0,
+		func() Message { return NewRemoveQuarantinedRequest() }, func() Message { return NewRemoveQuarantinedResponse() }},
 }

@@ -6,6 +6,17 @@ import "github.com/travisjeffery/jocko/internal/protocol"
 
 // records has a constructor for everything but requests and responses.
 var records = []func() body{
+	func() body { return protocol.NewRestoredTopic() },
+	func() body { return protocol.NewListedCheckpoint() },
+	func() body { return protocol.NewBalancerGoal() },
+	func() body { return protocol.NewBalancerStatus() },
+	func() body { return protocol.NewHealthReport() },
+	func() body { return protocol.NewMirrorSettings() },
+	func() body { return protocol.NewMirrorStatus() },
+	func() body { return protocol.NewMirrorPlan() },
+	func() body { return protocol.NewMirrorCut() },
+	func() body { return protocol.NewMirrorCappedOffset() },
+	func() body { return protocol.NewLostRange() },
 	func() body { return protocol.NewConsumerProtocolAssignment() },
 	func() body { return protocol.NewConsumerProtocolSubscription() },
 	func() body { return protocol.NewControlRecordTypeSchema() },

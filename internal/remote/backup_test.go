@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/jockotest"
 )
@@ -252,7 +251,7 @@ func TestBackupStopsUnlessItIsThisClusters(t *testing.T) {
 			s.expectText(s.status().Problem, cause)
 			s.expect(len(s.listObjects()), "1")
 
-			s.do(change{Action: protocol.BackupReset})
+			s.reset()
 			s.expect(s.listCauses(), "[]")
 			s.expect(len(s.listObjects()), "2")
 			s.expect(s.readCopy("t", 0), "[0:a 1:b]")
@@ -268,7 +267,7 @@ func TestResetOutlastsAFailedCheckpoint(t *testing.T) {
 		var id string
 		s.duringOutage(func() {
 			check(os.WriteFile(s.dir, nil, 0o600)) // a new backup would create the directory
-			result := must(s.try(change{Action: protocol.BackupReset}))
+			result := must(s.tryReset())
 			s.expectText(result.Blockers, "node 1: ")
 			id = result.BackupId
 			check(os.Remove(s.dir))

@@ -2,7 +2,6 @@ package remote_test
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -16,15 +15,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-type change = protocol.UpdateFeaturesRequestBackupChange
+type change = protocol.RestoreTopicsRequest
 
 // A site is a cluster in virtual time, with an administrator's client.
 type site struct {
@@ -63,7 +62,7 @@ func (s *site) connect() {
 }
 
 func (s *site) newClient(opts ...kgo.Opt) *kgo.Client {
-	cl := must(kgo.NewClient(append(opts, kgo.SeedBrokers(s.Addrs()...), kgo.Dialer(s.Dial), kgo.DisableClientMetrics(),
+	cl := must(kgo.NewClient(append(append(envelope.Enable(), opts...), kgo.SeedBrokers(s.Addrs()...), kgo.Dialer(s.Dial), kgo.DisableClientMetrics(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(10*time.Millisecond))...))
 	s.t.Cleanup(cl.Close)
 	return cl
@@ -134,34 +133,70 @@ func (s *site) configure(topic, name, value string) {
 	check(must(s.adm.AlterTopicConfigs(s.t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}, topic))[0].Err)
 }
 
-func (s *site) try(c change) (*protocol.UpdateFeaturesResponseBackupResult, error) {
-	c.Action = cmp.Or(c.Action, protocol.BackupRestore)
-	return client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), c, false)
+func operate[R protocol.Message](s *site, request protocol.Message) (R, error) {
+	return client.SendBackupOperation[R](s.t.Context(), client.Wrap(s.wire), request)
 }
 
-// do sends a change, by default a restore, and leaves it time to finish.
-func (s *site) do(c change) *protocol.UpdateFeaturesResponseBackupResult {
+func (s *site) try(c change) (*protocol.RestoreTopicsResponse, error) {
+	return operate[*protocol.RestoreTopicsResponse](s, &c)
+}
+
+// finish checks that an operation had no blockers, and leaves it time to finish.
+func (s *site) finish(blockers []string) {
+	s.t.Helper()
+	s.expect(blockers, "[]")
+	time.Sleep(2 * time.Second)
+}
+
+// do sends a restore.
+func (s *site) do(c change) *protocol.RestoreTopicsResponse {
 	s.t.Helper()
 	result := must(s.try(c))
-	s.expect(result.Blockers, "[]")
-	time.Sleep(2 * time.Second)
+	s.finish(result.Blockers)
 	return result
+}
+
+func (s *site) tryCheckpoint() (*protocol.CheckpointBackupResponse, error) {
+	return operate[*protocol.CheckpointBackupResponse](s, new(protocol.CheckpointBackupRequest))
 }
 
 func (s *site) checkpoint() int64 {
 	s.t.Helper()
-	return s.do(change{Action: protocol.BackupCheckpoint}).Checkpoint
+	result := must(s.tryCheckpoint())
+	s.finish(result.Blockers)
+	return result.Checkpoint
 }
 
 // checkpointWithin requests a checkpoint, whose round the controller abandons after the timeout.
 func (s *site) checkpointWithin(timeout time.Duration) protocol.Error {
-	const version = 2
-	req := &protocol.UpdateFeaturesRequest{TimeoutMs: int32(timeout.Milliseconds()), Backup: []change{{Action: protocol.BackupCheckpoint}}}
-	e := protocol.NewEncoder()
-	req.Encode(e, version)
-	wireReq := &kmsg.UpdateFeaturesRequest{Version: version}
-	check(wireReq.ReadFrom(e.Bytes()))
-	return protocol.Error(must(wireReq.RequestWith(s.t.Context(), s.wire.Broker(1))).ErrorCode)
+	err := envelope.SendToController(s.t.Context(), s.wire.Broker(1),
+		new(protocol.CheckpointBackupRequest), new(protocol.CheckpointBackupResponse), timeout)
+	return protocol.Error(protocol.CodeOf(err))
+}
+
+func (s *site) tryReset() (*protocol.ResetBackupResponse, error) {
+	return operate[*protocol.ResetBackupResponse](s, new(protocol.ResetBackupRequest))
+}
+
+func (s *site) reset() {
+	s.t.Helper()
+	s.finish(must(s.tryReset()).Blockers)
+}
+
+func (s *site) cancel(topics ...string) error {
+	_, err := operate[*protocol.CancelRestoreResponse](s, &protocol.CancelRestoreRequest{Topics: topics})
+	return err
+}
+
+func (s *site) acceptLoss(topic string) (lost []string) {
+	s.t.Helper()
+	result := must(operate[*protocol.AcceptTierLossResponse](s, &protocol.AcceptTierLossRequest{Topics: []string{topic}}))
+	s.finish(result.Recoverable)
+	return result.Lost
+}
+
+func (s *site) list() *protocol.ListBackupResponse {
+	return must(operate[*protocol.ListBackupResponse](s, new(protocol.ListBackupRequest)))
 }
 
 // readCopy restores a topic under another name, and returns its records.
@@ -173,7 +208,7 @@ func (s *site) readCopy(topic string, checkpoint int64) []string {
 	return s.read(name)
 }
 
-func (s *site) status(topics ...string) *protocol.DescribeClusterResponseBackupStatus {
+func (s *site) status(topics ...string) *protocol.DescribeBackupResponse {
 	return must(client.DescribeBackup(s.t.Context(), client.Wrap(s.wire), topics...))
 }
 

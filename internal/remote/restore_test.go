@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -129,7 +128,7 @@ func TestOnlyConfiguredBackupsAreRead(t *testing.T) {
 		}
 		for _, url := range []string{private, fileURL(s.dir) + "/../bucket", "s3://backups/prod?endpoint=http://127.0.0.1:1"} {
 			for _, isDryRun := range []bool{true, false} {
-				_, err := client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), change{Action: protocol.BackupRestore, Url: url}, isDryRun)
+				_, err := s.try(change{Url: url, DryRun: isDryRun})
 				s.expectText(err, "add "+url+" to remote.storage.restore.urls")
 			}
 		}
@@ -203,7 +202,7 @@ func TestRevokedACLDoesNotReturn(t *testing.T) {
 			s.expect(s.do(all).Acls, "[]")
 			s.expect(must(s.adm.DescribeACLs(s.t.Context(), grant))[0].Described, "[]")
 		}
-		s.do(change{Action: protocol.BackupReset}) // The cluster must still recognize its earlier backup.
+		s.reset() // The cluster must still recognize its earlier backup.
 		revokeAndRestore(s)
 
 		// Another cluster restores the ACL, but only once.
@@ -299,9 +298,10 @@ func TestAcceptedLossLeavesNoHole(t *testing.T) {
 func TestCancelDeletesOnlyPartialTopics(t *testing.T) {
 	withBadObject(t, removeFile, func(s *site, _ func()) {
 		s.CreateTopic("other", 1)
-		_, err := s.try(change{Action: protocol.BackupCancel, Topics: []string{"other"}})
+		err := s.cancel("other")
 		s.expectText(err, "not being restored")
-		s.do(change{Action: protocol.BackupCancel})
+		check(s.cancel())
+		s.finish(nil)
 		s.CreateTopic("t", 1)
 		s.expect(must(s.adm.ListTopics(s.t.Context())).Names(), "[other t]")
 	})

@@ -126,7 +126,7 @@ func TestNothingIsEvictedWhileTheBucketLacksTheBackup(t *testing.T) {
 		time.Sleep(2 * interval)
 		s.expect(s.lookUp("t", earliestLocal), "0")
 
-		s.do(change{Action: protocol.BackupReset})
+		s.reset()
 		time.Sleep(3 * interval)
 		s.evictAll("t")
 		s.expect(s.read("t"), "[0:a 1:b]")
@@ -176,12 +176,12 @@ func TestAcceptedLossKeepsTheOtherRecords(t *testing.T) {
 		f := s.follow(0, []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted())}, "t")
 		s.expect(f.poll(interval), "[]")
 		s.expect(s.status().State, "failing")
-		accept := change{Action: protocol.BackupAcceptLoss, Topics: []string{"t"}}
-		plan := must(client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), accept, true)).Notes
+		dryRun := &protocol.AcceptTierLossRequest{Topics: []string{"t"}, DryRun: true}
+		plan := must(operate[*protocol.AcceptTierLossResponse](s, dryRun)).Lost
 		s.expectText(plan, "[t-0: offsets 3 to 5, and the records of the transaction that producer")
 		s.expectText(plan, "began at offset 0]")
 		s.expect(f.poll(interval), "[]")
-		s.expect(s.do(accept).Notes, fmt.Sprint(plan))
+		s.expect(s.acceptLoss("t"), fmt.Sprint(plan))
 
 		const want = "[2:a 8:b 10:c]"
 		s.expect(f.poll(interval), want)
@@ -216,7 +216,7 @@ func TestLocalPartOfAMissingObjectIsKept(t *testing.T) {
 		s.evictAll("t")
 		s.expect(s.follow(1, nil, "t").poll(time.Second), "[1:local]")
 		s.expect(s.listCauses(), "[tier-unreadable]")
-		s.expect(s.do(change{Action: protocol.BackupAcceptLoss, Topics: []string{"t"}}).Notes, "[t-0: offsets 0 to 0]")
+		s.expect(s.acceptLoss("t"), "[t-0: offsets 0 to 0]")
 		s.expect(s.follow(0, nil, "t").poll(interval), "[1:local]")
 	}, fastRetention)
 }
@@ -235,7 +235,7 @@ func TestAcceptedLossDecidesOnlyTheTransactionsThatEndedInIt(t *testing.T) {
 		s.commit(ended, "t", "next")
 		s.evictAll("t")
 		check(os.Remove(s.listObjects()[1]))
-		s.do(change{Action: protocol.BackupAcceptLoss, Topics: []string{"t"}})
+		s.acceptLoss("t")
 		s.checkpoint()
 		s.expect(s.read("t"), "[0:debit 3:credit 5:next]")
 		s.expect(s.readCopy("t", 0), "[0:debit 3:credit 5:next]")

@@ -20,7 +20,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/internal/tool/client"
@@ -260,7 +259,7 @@ func TestTieredRecordsOutlastTheBackupsSettings(t *testing.T) {
 		s.expectText(s.tryConfigure("t", "cleanup.policy=compact"), "only supports")
 		s.expectText(s.tryConfigure("t", "remote.storage.enable=false"), "invalid to disable")
 
-		s.do(change{Action: protocol.BackupReset})
+		s.reset()
 		s.spill("t", "d")
 		time.Sleep(10 * interval)
 		s.expect(s.read("t"), "[0:a 1:b 2:c 3:d]")
@@ -721,7 +720,7 @@ func TestPredecessorIsReleasedWhenNothingNeedsIt(t *testing.T) {
 		s.createTiered("t")
 		s.spill("t", "a")
 		previous := s.status().BackupId
-		s.do(change{Action: protocol.BackupReset})
+		s.reset()
 		s.spill("t", "b")
 		time.Sleep(10 * interval)
 		s.trim("t", 1)

@@ -10,15 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
 var rareCheckpoints = jockotest.Config("backup.interval.ms", "3600000")
 
-func (s *site) plan(c change) *protocol.UpdateFeaturesResponseBackupResult {
-	c.Action = protocol.BackupRestore
-	return must(client.ChangeBackup(s.t.Context(), client.Wrap(s.wire), c, true))
+func (s *site) plan(c change) *protocol.RestoreTopicsResponse {
+	c.DryRun = true
+	return must(s.try(c))
 }
 
 func (s *site) commitOffset(group, topic string, offset int64) {
@@ -31,7 +30,7 @@ func (s *site) fetchOffset(group, topic string) int64 {
 
 // listDeleted returns "name:offsets" for each deleted topic that the backup has, newest first.
 func (s *site) listDeleted() (topics []string) {
-	for _, t := range must(s.try(change{Action: protocol.BackupList})).Topics {
+	for _, t := range s.list().Topics {
 		topics = append(topics, fmt.Sprintf("%s:%d", t.Name, t.Offsets))
 	}
 	return topics
@@ -275,7 +274,9 @@ func TestLowerRetentionDeletesNothingUntilTheOperatorInsists(t *testing.T) {
 		s.expect(s.status().GraceRetentionMs, "604800000")
 		s.expect(s.listDeleted(), "[t:1]")
 
-		s.expect(len(s.do(change{Action: protocol.BackupExpire}).Checkpoints) > 0, "true")
+		expired := must(operate[*protocol.ExpireBackupResponse](s, new(protocol.ExpireBackupRequest)))
+		s.finish(nil)
+		s.expect(len(expired.Checkpoints) > 0, "true")
 		s.expect(s.listDeleted(), "[]")
 		s.expect(s.status().GraceUntilMs, "0")
 	})
@@ -296,7 +297,7 @@ func TestFaultMakesOnlyItsTopicsInexact(t *testing.T) {
 
 		other := s.beginTransaction("healthy", "d")
 		time.AfterFunc(3*time.Second, func() { check(other.EndTransaction(s.t.Context(), kgo.TryCommit)) })
-		written := must(s.try(change{Action: protocol.BackupCheckpoint}))
+		written := must(s.tryCheckpoint())
 		s.expectText(written.Blockers, "offline-0: the partition has no leader")
 		s.expectText(written.Blockers, "partner: the checkpoint is inexact: a committed transaction still lacked a commit marker")
 
@@ -307,6 +308,6 @@ func TestFaultMakesOnlyItsTopicsInexact(t *testing.T) {
 		}
 		s.expect(s.plan(change{Topics: []string{"healthy"}, NewName: "copy"}).Topics[0].Inexact, "")
 		s.expect(s.readCopy("healthy", 0), "[0:a 1:d]")
-		s.expect(must(s.try(change{Action: protocol.BackupList})).Checkpoints[0].IsInexact, "true")
+		s.expect(s.list().Checkpoints[0].IsInexact, "true")
 	}, rareCheckpoints)
 }

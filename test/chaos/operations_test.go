@@ -135,6 +135,7 @@ func buildJocko(t *testing.T) string {
 type operator struct {
 	*Cluster
 	binary  string
+	seed    *Process      // the only broker in --bootstrap; nil means all that run
 	flags   []string      // added to every command
 	timeout time.Duration // of one command; 0 means 3 minutes
 }
@@ -143,7 +144,7 @@ type operator struct {
 func (o *operator) try(args ...string) (string, error) {
 	var seeds []string
 	for _, p := range o.Brokers {
-		if p.cmd != nil {
+		if p.cmd != nil && (o.seed == nil || p == o.seed) {
 			seeds = append(seeds, p.Addr)
 		}
 	}

@@ -43,9 +43,17 @@ func walk(m *schema.Message, version int16, at path, fields []schema.Field, visi
 		}
 		visit(at+"."+f.Name, f)
 		if f.Struct {
-			walk(m, version, at+"."+f.Name, m.Struct(f.Type).Fields, visit)
+			walk(m, version, at+"."+f.Name, fieldsOf(m, f), visit)
 		}
 	}
+}
+
+// fieldsOf returns the fields of a field's struct. The shared structs of requests contain no further structs.
+func fieldsOf(m *schema.Message, f *schema.Field) []schema.Field {
+	if f.IsShared {
+		return m.Struct(f.Type).Shared.Fields
+	}
+	return m.Struct(f.Type).Fields
 }
 
 // A shape says how a request differs from a small one that the broker accepts.
@@ -82,6 +90,9 @@ func (t *Target) build(key protocol.Key, version int16, s shape, serial int) []b
 	request := key.NewRequest()
 	request.Default()
 	b.fillStruct(reflect.ValueOf(request).Elem(), "", b.message.Fields)
+	if key.IsAdminOperation() {
+		request, version = protocol.NewAdminEnvelope(request, int32(b.chooseInt(&schema.Field{Name: "TimeoutMs"}, 0))), 0
+	}
 	return encodeRequest(request, version, pad("hostile", s.longIDs))
 }
 
@@ -155,11 +166,8 @@ func (b *builder) fillField(v reflect.Value, at path, f *schema.Field) {
 	switch {
 	case !attacked && f.Array && b.null && f.Nullable.Contains(b.version):
 		v.SetZero()
-	// The broker ignores HistoryName without a scope. The same requests ask for the health report.
-	case b.long == ".HistoryName" && f.Name == "HistoryScope":
+	case b.key() == protocol.DescribeHistory && f.Name == "Scope":
 		v.SetInt(int64(protocol.HistoryOfBroker) + int64(b.serial%3))
-	case b.long == ".HistoryName" && f.Name == "IncludeHealth":
-		v.SetBool(true)
 	case !attacked && (f.IsExtension() || slices.Contains(emptyByDefault, f.Name)):
 		if f.Array {
 			v.Set(reflect.MakeSlice(v.Type(), 0, 0))
@@ -200,7 +208,7 @@ func (b *builder) fillValue(v reflect.Value, at path, f *schema.Field) {
 	}
 	switch {
 	case f.Struct:
-		b.fillStruct(v, at, b.message.Struct(f.Type).Fields)
+		b.fillStruct(v, at, fieldsOf(b.message, f))
 	case f.Type == "records" && b.records != nil:
 		v.SetBytes(b.records(b.serial<<20 + b.element))
 	case f.Type == "records":

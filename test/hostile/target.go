@@ -86,6 +86,11 @@ func (t *Target) Prepare() ([]API, error) {
 			apis = append(apis, API{key, max(a.MinVersion, key.MinVersion()), min(a.MaxVersion, key.MaxVersion())})
 		}
 	}
+	for _, key := range protocol.Keys() {
+		if key == protocol.Admin || key.IsAdminOperation() {
+			apis = append(apis, API{key, key.MaxVersion(), key.MaxVersion()})
+		}
+	}
 	return apis, nil
 }
 

@@ -618,7 +618,7 @@ func (h *aged) restore() {
 		chaos.Must(h.t, os.RemoveAll(root))
 	}
 	h.settle()
-	h.changeBackup(h.Cluster, backupChange{Action: protocol.BackupReset})
+	h.changeBackup(h.Cluster, new(protocol.ResetBackupRequest))
 	h.mustRun("retention resumes", endRetentionHold)
 	h.startClients()
 	for _, m := range later {

@@ -27,8 +27,6 @@ const (
 	backupRetention = time.Minute
 )
 
-type backupChange = protocol.UpdateFeaturesRequestBackupChange
-
 // readCheckpoints returns the retained checkpoints of the cluster's online backup, oldest first. The bucket does not change
 // until the caller waits.
 func (h *aged) readCheckpoints() (all []*archive.Checkpoint) {
@@ -86,19 +84,19 @@ func (h *aged) isBackupLate() bool {
 	return r == nil || time.Since(time.UnixMilli(r.OldestMs))+h.maxClockJump > 2*backupInterval
 }
 
-// changeBackup repeats a change until a cluster accepts it.
-func (h *aged) changeBackup(c *Cluster, change backupChange) (result *protocol.UpdateFeaturesResponseBackupResult) {
-	h.await(fmt.Sprintf("%+v is accepted", change), func() error {
+// changeBackup repeats an operation of the backup until a cluster accepts it. Only a restore's blockers are a refusal.
+func (h *aged) changeBackup(c *Cluster, request protocol.Message) (response protocol.Message) {
+	h.await(fmt.Sprintf("%v %+v is accepted", request.Key(), request), func() error {
 		return c.command(func(_ context.Context, adm client.Client) (err error) {
-			result, err = client.ChangeBackup(h.t.Context(), adm, change, false)
-			if err == nil && len(result.Blockers) > 0 && change.Action == protocol.BackupRestore { // a reset lists its late partitions
-				return fmt.Errorf("%q", result.Blockers)
+			response, err = client.SendBackupOperation[protocol.Message](h.t.Context(), adm, request)
+			if restore, isRestore := response.(*protocol.RestoreTopicsResponse); isRestore && len(restore.Blockers) > 0 {
+				return fmt.Errorf("%q", restore.Blockers)
 			}
 			return err
 		})
 	})
-	h.Note("%+v: %+v", change, *result)
-	return result
+	h.Note("%v %+v: %+v", request.Key(), request, response)
+	return response
 }
 
 // rehearseRestore restores any retained checkpoint, with the cluster's faults in place.
@@ -125,7 +123,7 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 	m.c.configureEnv = func(p *nodeProcess, env *node.Env) { env.OpenBucket = frozen.openFor(p) }
 	m.Start()
 	m.c.awaitServing(h.t)
-	h.changeBackup(m.c, backupChange{Action: protocol.BackupRestore, Url: bucketURL, BackupId: c.Name.Backup, Checkpoint: c.Name.Number})
+	h.changeBackup(m.c, &protocol.RestoreTopicsRequest{Url: bucketURL, BackupId: c.Name.Backup, Checkpoint: c.Name.Number})
 	time.Sleep(upTo(h.r, 2*time.Second))
 	m.Kill()
 	m.Start()
@@ -249,9 +247,9 @@ func (h *aged) restoreTokens() {
 	h.endMaintenance()
 	h.bucket.heal()
 	name := h.newName("restored")
-	result := h.changeBackup(h.Cluster, backupChange{Action: protocol.BackupRestore, Topics: []string{tokensTopic.name}, NewName: name})
+	result := h.changeBackup(h.Cluster, &protocol.RestoreTopicsRequest{Topics: []string{tokensTopic.name}, NewName: name})
 	h.restartNode()
-	h.checkRestored(chaos.TP(tokensTopic.name, 0), result.Topics[0].CompleteMs, func() ([]byte, error) {
+	h.checkRestored(chaos.TP(tokensTopic.name, 0), result.(*protocol.RestoreTopicsResponse).Topics[0].CompleteMs, func() ([]byte, error) {
 		return h.clients.readPartition(h.r, chaos.TP(name, 0))
 	})
 	time.Sleep(upTo(h.r, 2*backupInterval)) // so that the copy may become garbage

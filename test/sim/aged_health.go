@@ -165,11 +165,15 @@ func askMachines[T any](machines []*Machine, timeout time.Duration, ask func(*ch
 // requestReports returns the health report of each machine in the pool, or nil for those that do not respond.
 func (h *aged) requestReports() []*health.Report {
 	return askMachines(h.pool, 10*time.Second, func(conn *chaos.Client) (*health.Report, error) {
-		rq := protocol.NewDescribeClusterRequest()
-		rq.IncludeHealth = true
-		var rs protocol.DescribeClusterResponse
-		err := conn.Call(rq, 2, &rs)
-		return health.DecodeReport(rs.Health), err
+		var answer protocol.AdminResponse
+		if err := conn.Call(protocol.NewAdminEnvelope(new(protocol.DescribeHealthRequest), 0), 0, &answer); err != nil {
+			return nil, err
+		}
+		var response protocol.DescribeHealthResponse
+		if err := cmp.Or(protocol.ErrorFrom(answer.ErrorCode, answer.ErrorMessage), answer.DecodeBody(&response)); err != nil {
+			return nil, err
+		}
+		return health.DecodeReport(&response.Report), nil
 	})
 }
 

@@ -81,8 +81,8 @@ func (h *aged) compareTiers() {
 	}
 
 	restored := chaos.TP(h.newName("restored"), 0)
-	h.changeBackup(h.Cluster, backupChange{Action: protocol.BackupCheckpoint})
-	h.changeBackup(h.Cluster, backupChange{Action: protocol.BackupRestore, Topics: []string{comparedPartition.Topic}, NewName: restored.Topic})
+	h.changeBackup(h.Cluster, new(protocol.CheckpointBackupRequest))
+	h.changeBackup(h.Cluster, &protocol.RestoreTopicsRequest{Topics: []string{comparedPartition.Topic}, NewName: restored.Topic})
 	for _, level := range isolations {
 		compare("a restore", restored, level)
 	}
@@ -162,7 +162,7 @@ func (c *tierComparison) loseObject() {
 	key := objects[c.r.IntN(len(objects))].Key()
 	c.Note("the bucket loses %s", key)
 	chaos.Must(c.t, c.bucket.direct.Delete(c.t.Context(), key))
-	c.changeBackup(c.Cluster, backupChange{Action: protocol.BackupCheckpoint})
+	c.changeBackup(c.Cluster, new(protocol.CheckpointBackupRequest))
 	time.Sleep(backupInterval) // The collector lists the bucket after the checkpoint's response.
 }
 

@@ -123,20 +123,16 @@ func (f *checkpointFixture) write(cl *kgo.Client, topic, key string, number int)
 	return cl.ProduceSync(f.t.Context(), &kgo.Record{Topic: topic, Key: []byte(key), Value: fmt.Append(nil, number)}).FirstErr()
 }
 
-func (f *checkpointFixture) change(change backupChange) *protocol.UpdateFeaturesResponseBackupResult {
+// checkpoint writes a checkpoint, which must be exact.
+func (f *checkpointFixture) checkpoint() *protocol.CheckpointBackupResponse {
 	f.t.Helper()
-	result, err := client.ChangeBackup(f.t.Context(), client.Wrap(f.wire), change, false)
+	request := new(protocol.CheckpointBackupRequest)
+	result, err := client.SendBackupOperation[*protocol.CheckpointBackupResponse](f.t.Context(), client.Wrap(f.wire), request)
 	chaos.Must(f.t, err)
 	if len(result.Blockers) > 0 {
-		f.t.Fatalf("%+v: %q", change, result.Blockers)
+		f.t.Fatalf("the checkpoint is incomplete: %q", result.Blockers)
 	}
 	return result
-}
-
-// checkpoint writes a checkpoint, which must be exact.
-func (f *checkpointFixture) checkpoint() *protocol.UpdateFeaturesResponseBackupResult {
-	f.t.Helper()
-	return f.change(backupChange{Action: protocol.BackupCheckpoint})
 }
 
 // awaitCollection waits for the collection that follows an operator's checkpoint, whose download awaitCut would mistake for a leader's.
@@ -150,7 +146,7 @@ func (f *checkpointFixture) awaitCut() {
 }
 
 // writeCheckpoints writes checkpoints while the applications run, and then stops the applications.
-func (f *checkpointFixture) writeCheckpoints() (checkpoints []*protocol.UpdateFeaturesResponseBackupResult) {
+func (f *checkpointFixture) writeCheckpoints() (checkpoints []*protocol.CheckpointBackupResponse) {
 	for range 8 {
 		time.Sleep(time.Second)
 		checkpoints = append(checkpoints, f.checkpoint())
@@ -171,12 +167,16 @@ type restoredTopic struct {
 func (r restoredTopic) last() int { return slices.Max(append(r.values, 0)) }
 
 // restore restores a topic under another name, and reads the copy.
-func (f *checkpointFixture) restore(topic string, change backupChange) (r restoredTopic) {
+func (f *checkpointFixture) restore(topic string, change protocol.RestoreTopicsRequest) (r restoredTopic) {
 	f.t.Helper()
 	ctx := f.t.Context()
 	name := fmt.Sprint("copy-", time.Now().UnixMilli())
-	change.Action, change.Topics, change.NewName = protocol.BackupRestore, []string{topic}, name
-	f.change(change)
+	change.Topics, change.NewName = []string{topic}, name
+	result, err := client.SendBackupOperation[*protocol.RestoreTopicsResponse](ctx, client.Wrap(f.wire), &change)
+	chaos.Must(f.t, err)
+	if len(result.Blockers) > 0 {
+		f.t.Fatalf("%+v: %q", change, result.Blockers)
+	}
 	time.Sleep(5 * time.Second)
 
 	cl := f.Client(f.Machines, kgo.ConsumeTopics(name), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -227,7 +227,7 @@ func TestTransactionsAreRestoredWithTheirOffsets(t *testing.T) {
 		}, kgo.TransactionalID("application"))
 
 		for _, c := range f.writeCheckpoints() {
-			at := backupChange{Checkpoint: c.Checkpoint}
+			at := protocol.RestoreTopicsRequest{Checkpoint: c.Checkpoint}
 			input, output, changelog := f.restore("input", at), f.restore("output", at), f.restore("changelog", at)
 			if input.offset == 0 || output.last() != input.offset || changelog.last() != input.offset || input.last() < input.offset {
 				f.t.Errorf("checkpoint %d has the offset %d of %d inputs, the output %d and the count %d",
@@ -254,7 +254,7 @@ func TestSourcePositionIsNeverAheadOfItsRows(t *testing.T) {
 					return errors.Join(f.write(cl, "rows", fmt.Sprint(row), row), f.write(cl, "state", c.positionKey, row))
 				})
 				for _, c := range f.writeCheckpoints() {
-					at := backupChange{Checkpoint: c.Checkpoint}
+					at := protocol.RestoreTopicsRequest{Checkpoint: c.Checkpoint}
 					if rows, position := f.restore("rows", at).last(), f.restore("state", at).last(); position == 0 || position > rows {
 						f.t.Errorf("checkpoint %d has %d rows, and the position %d", c.Checkpoint, rows, position)
 					}
@@ -282,7 +282,7 @@ func TestGroupKeepsTheInputThatItHasNotProcessed(t *testing.T) {
 				return err
 			})
 			for _, c := range f.writeCheckpoints() {
-				at := backupChange{Checkpoint: c.Checkpoint}
+				at := protocol.RestoreTopicsRequest{Checkpoint: c.Checkpoint}
 				input, output := f.restore("input", at), f.restore("output", at)
 				if input.offset > output.last() || input.last() < output.last() {
 					f.t.Errorf("checkpoint %d resumes at %d with the input %v, but has %d outputs", c.Checkpoint, input.offset, input.values, output.last())
@@ -317,7 +317,7 @@ func TestRestoreHasNothingAfterTheGivenTime(t *testing.T) {
 		f.bucket.heal()
 
 		for atMs, want := range map[int64][]int{mistakeAt.UnixMilli(): {1, 2}, second.TimeMs - 1: {1}, first.TimeMs: {1}} {
-			if got := f.restore("orders", backupChange{AtMs: atMs}).values; !slices.Equal(got, want) {
+			if got := f.restore("orders", protocol.RestoreTopicsRequest{AtMs: atMs}).values; !slices.Equal(got, want) {
 				f.t.Errorf("the restore at %d has %v, want %v", atMs, got, want)
 			}
 		}
@@ -349,7 +349,7 @@ func TestDeletionLosesNoAcknowledgedRecord(t *testing.T) {
 		f.checkpoint()
 		f.stopApplications()
 		f.bucket.heal()
-		if restored := f.restore("orders", backupChange{}); len(restored.values) != acknowledged || acknowledged == 0 {
+		if restored := f.restore("orders", protocol.RestoreTopicsRequest{}); len(restored.values) != acknowledged || acknowledged == 0 {
 			f.t.Errorf("%d records were acknowledged, and %d are restored", acknowledged, len(restored.values))
 		}
 	})
@@ -387,7 +387,7 @@ func TestDeletionOutlastsTheTimeoutOfItsClient(t *testing.T) {
 		if topics, err := f.adm.ListTopics(f.t.Context()); err != nil || topics.Has("orders") {
 			f.t.Errorf("the topics are %v (%v)", topics.Names(), err)
 		}
-		if got := f.restore("orders", backupChange{}).values; !slices.Equal(got, []int{1}) {
+		if got := f.restore("orders", protocol.RestoreTopicsRequest{}).values; !slices.Equal(got, []int{1}) {
 			f.t.Errorf("the restore has %v", got)
 		}
 	})
@@ -431,7 +431,7 @@ func TestUndoHasEveryCommittedTransaction(t *testing.T) {
 				}
 				f.stopApplications()
 				f.bucket.heal()
-				restored := f.restore(deleted, backupChange{})
+				restored := f.restore(deleted, protocol.RestoreTopicsRequest{})
 				got := map[string]int{"input": restored.offset, "credits": restored.last()}[deleted]
 				if got != committed || committed == 0 {
 					f.t.Errorf("%d transactions were committed, and the restored topic has %d", committed, got)

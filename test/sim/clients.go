@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/test/chaos"
@@ -30,11 +31,11 @@ func (c *Cluster) Client(bootstrap []*Machine, opts ...kgo.Opt) *kgo.Client {
 	for _, m := range bootstrap {
 		seeds = append(seeds, m.Addr())
 	}
-	client, err := kgo.NewClient(append([]kgo.Opt{
+	client, err := kgo.NewClient(slices.Concat(envelope.Enable(), []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.RequestTimeoutOverhead(time.Second), kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.Dialer(c.dial),
-	}, opts...)...)
+	}, opts)...)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -100,17 +100,27 @@ func checkBackup(t *testing.T, bucket, dir string) {
 
 // copyThroughBackup writes a checkpoint, restores a topic under another name, evicts the copy, and compares the committed records.
 func (b *broker) copyThroughBackup(topic, newName string) {
-	for _, change := range []protocol.UpdateFeaturesRequestBackupChange{
-		{Action: protocol.BackupCheckpoint}, {Action: protocol.BackupRestore, Topics: []string{topic}, NewName: newName},
-	} {
-		b.eventually(func() error {
-			result, err := client.ChangeBackup(b.ctx, b.admin, change, false)
-			if err == nil && len(result.Blockers) > 0 {
-				return fmt.Errorf("blocked: %q", result.Blockers)
-			}
-			return err
-		})
+	failIfBlocked := func(blockers []string) error {
+		if len(blockers) > 0 {
+			return fmt.Errorf("blocked: %q", blockers)
+		}
+		return nil
 	}
+	b.eventually(func() error {
+		result, err := client.SendBackupOperation[*protocol.CheckpointBackupResponse](b.ctx, b.admin, new(protocol.CheckpointBackupRequest))
+		if err != nil {
+			return err
+		}
+		return failIfBlocked(result.Blockers)
+	})
+	b.eventually(func() error {
+		restore := &protocol.RestoreTopicsRequest{Topics: []string{topic}, NewName: newName}
+		result, err := client.SendBackupOperation[*protocol.RestoreTopicsResponse](b.ctx, b.admin, restore)
+		if err != nil {
+			return err
+		}
+		return failIfBlocked(result.Blockers)
+	})
 	b.evict(newName)
 	isSame := func(a, b *kgo.Record) bool { return a.Offset == b.Offset && slices.Equal(a.Value, b.Value) }
 	b.eventually(func() error {
@@ -185,7 +195,7 @@ func startBroker(t *testing.T, dir string, opts ...jockotest.Option) *broker {
 	t.Cleanup(cancel)
 	b := &broker{Broker: jockotest.Start(t, opts...), t: t, ctx: ctx}
 	var err error
-	b.admin, err = client.Open(ctx, client.Options{Seeds: []string{b.Addr()}, Timeout: time.Minute, Name: "test", Version: node.Version}, login("admin"))
+	b.admin, err = client.Open(ctx, client.Options{Seeds: []string{b.Addr()}, Timeout: time.Minute, Name: "jocko-test", Version: node.Version}, login("admin"))
 	must(t, err)
 	t.Cleanup(b.admin.Close)
 	return b

@@ -26,8 +26,7 @@ const (
 	Describe Action = "describe"
 )
 
-// Operation is a request to the controller. It is sent as JSON in a tagged field: of AlterPartitionReassignments if it
-// changes something, and otherwise of ListPartitionReassignments.
+// Operation is a request to the controller. It travels as one of four admin operations; see Request.
 type Operation struct {
 	Kind   Kind   `json:"kind"`
 	Action Action `json:"action"`

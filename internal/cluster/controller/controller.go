@@ -100,8 +100,9 @@ type Options struct {
 type Controller struct {
 	Options
 
-	// ChangeBackup serves an UpdateFeatures with a change to the backup. It must be set before the first request.
-	ChangeBackup func(context.Context, *protocol.UpdateFeaturesRequest) (protocol.Message, error)
+	// ServeBackup serves the admin operations of the backup, and rejects all others. It must be set before the first request. The
+	// sender retries NOT_CONTROLLER. With any other error, the response may be nil.
+	ServeBackup func(context.Context, protocol.Message) (protocol.Message, error)
 	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and may return
 	// after its context has ended. It returns the topics whose backup may lack records, or have a transaction in part.
 	BeforeDeletion func(context.Context, []metadata.TopicID) (unsaved []metadata.TopicID)
@@ -259,7 +260,8 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, alterClientQuotas)
 	h.Handle(protocol.DeleteTopics, c.handleDeleteTopics)
 	h.Handle(protocol.AlterPartitionReassignments, c.handleAlterReassignments)
-	h.Handle(protocol.ListPartitionReassignments, c.handleListReassignments)
+	h.Handle(protocol.ListPartitionReassignments, c.handlePreviousQuery)
+	h.Handle(protocol.Admin, c.handleAdmin)
 	h.Handle(protocol.UpdateFeatures, c.handleUpdateFeatures)
 	h.Handle(protocol.ElectLeaders, c.handleElectLeaders)
 	h.Handle((*protocol.BrokerRegistrationRequest)(nil).Key(), c.handleRegistration)

@@ -76,6 +76,7 @@ func CheckRequestSize(request protocol.Message) error {
 			n += max(len(m.Topics[i].Partitions), 1)
 		}
 		err = CheckLimit(n, maxEntriesPerRequest, "partitions")
+	case *protocol.AdminRequest, *protocol.ManageMirrorRequest: // only their bytes are limited
 	default:
 		return nil
 	}

@@ -17,12 +17,25 @@ import (
 
 // ManageMirror sends an operator's request to the active controller's node. Every failure is a response.
 func (c *Client) ManageMirror(ctx context.Context, m *protocol.ManageMirrorRequest, timeoutMs int32) *protocol.ManageMirrorResponse {
-	resp, err := send[*protocol.ManageMirrorResponse](ctx, c, m, timeoutMs)
+	resp, err := send[*protocol.ManageMirrorResponse](ctx, c, m, cmp.Or(timeoutMs, defaultTimeoutMs))
 	if err != nil {
 		resp = new(protocol.ManageMirrorResponse)
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 	}
 	return resp
+}
+
+// describeMirrorsTimeoutMs is below the time for which Jocko's tools wait, so that they receive the reason.
+const describeMirrorsTimeoutMs = 4500
+
+// DescribeMirrors returns the status of the named mirror or, for an empty name, of all. A cluster without mirrors needs no
+// controller for that.
+func (c *Client) DescribeMirrors(ctx context.Context, name string) ([]protocol.MirrorStatus, error) {
+	if name == "" && c.store.Image().MirrorCount() == 0 {
+		return nil, nil
+	}
+	resp := c.ManageMirror(ctx, &protocol.ManageMirrorRequest{Action: protocol.MirrorDescribe, Name: name}, describeMirrorsTimeoutMs)
+	return resp.Mirrors, protocol.ErrorFrom(resp.ErrorCode, resp.ErrorMessage)
 }
 
 // ReportMirrorIncidents returns when the incidents are in this node's image. After an error they may or may not be recorded.

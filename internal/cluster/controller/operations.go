@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -17,61 +16,8 @@ import (
 // intent, from which the balancer's rounds derive the moves. An operation therefore survives the client and the
 // controller, and repeating a request is harmless. Only an Assignment starts its move directly.
 
-// DescribeOperation forwards a ListPartitionReassignments request that carries a balance.Operation. A failure to reach
-// the controller is reported in the response's error code.
-func (c *Client) DescribeOperation(ctx context.Context,
-	m *protocol.ListPartitionReassignmentsRequest,
-) *protocol.ListPartitionReassignmentsResponse {
-	resp, err := send[*protocol.ListPartitionReassignmentsResponse](ctx, c, m, m.TimeoutMs)
-	if err != nil {
-		resp = &protocol.ListPartitionReassignmentsResponse{}
-		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
-	}
-	return resp
-}
-
-// handleListReassignments handles the requests of DescribeOperation.
-func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message,
-) (protocol.Message, error) {
-	status, rejection, err := c.serveOperation(ctx, request.(*protocol.ListPartitionReassignmentsRequest).Operation, false)
-	resp := &protocol.ListPartitionReassignmentsResponse{Status: status}
-	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(rejection)
-	return resp, err
-}
-
-// handleAlterReassignments handles an AlterPartitionReassignments request, which may carry a balance.Operation.
-func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message,
-) (protocol.Message, error) {
-	m := request.(*protocol.AlterPartitionReassignmentsRequest)
-	if err := CheckRequestSize(m); err != nil { // the limits of the forwarding broker may differ
-		return nil, err
-	}
-	if len(m.Operation) == 0 {
-		return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
-			return alterPartitionReassignments(img, m, c.Broker(img))
-		})
-	}
-	if len(m.Topics) > 0 {
-		return rejectReassignments(m, protocol.Reject(protocol.ErrInvalidRequest, "A request with an operation must list no topics.")), nil
-	}
-	status, rejection, err := c.serveOperation(ctx, m.Operation, true)
-	resp := rejectReassignments(m, rejection)
-	resp.Status = status
-	return resp, err
-}
-
-// serveOperation performs a balance.Operation and returns its balance.Status, both as JSON. mayChange means that the
-// client is authorized to alter the cluster. rejection is for the client, and err for the forwarding broker.
-func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChange bool,
-) (status []byte, rejection, err error) {
-	var op balance.Operation
-	if err := json.Unmarshal(request, &op); err != nil {
-		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Malformed operation."), nil
-	}
-	// The broker authorized only the API that carried the operation, so a query must not be able to change anything.
-	if op.IsChange() != mayChange {
-		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Send changes with AlterPartitionReassignments, and queries with ListPartitionReassignments."), nil
-	}
+// serveOperation performs an operation. rejection is for the client, and err for the forwarding broker.
+func (c *Controller) serveOperation(ctx context.Context, op *balance.Operation) (status *balance.Status, rejection, err error) {
 	t, err := c.requireActive(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -83,7 +29,7 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 	}
 	b := t.balancer
 	var spent time.Duration // on planning; the next query waits for as long again
-	if !mayChange {         // each query plans the whole cluster, so they may use only half of the time
+	if !op.IsChange() {     // each query plans the whole cluster, so they may use only half of the time
 		if err := b.acquire(ctx, b.queryLock); err != nil {
 			return nil, nil, err
 		}
@@ -96,12 +42,7 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 		spent = b.timePlanning(start)
 		<-b.lock
 	}(time.Now())
-	result, rejection, err := b.performOperation(ctx, &op)
-	if rejection != nil || err != nil {
-		return nil, rejection, err
-	}
-	status, err = json.Marshal(result)
-	return status, nil, err
+	return b.performOperation(ctx, op)
 }
 
 // performOperation performs an operation. The caller holds the lock, so that each plan takes all earlier operations

@@ -22,6 +22,20 @@ func (c *Client) AlterPartitionReassignments(ctx context.Context,
 	return resp
 }
 
+func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message,
+) (protocol.Message, error) {
+	m := request.(*protocol.AlterPartitionReassignmentsRequest)
+	if err := CheckRequestSize(m); err != nil { // the limits of the forwarding broker may differ
+		return nil, err
+	}
+	if len(m.Operation) > 0 {
+		return c.servePreviousChange(ctx, m)
+	}
+	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		return alterPartitionReassignments(img, m, c.Broker(img))
+	})
+}
+
 func rejectReassignments(m *protocol.AlterPartitionReassignmentsRequest,
 	err error,
 ) *protocol.AlterPartitionReassignmentsResponse {

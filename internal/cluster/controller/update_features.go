@@ -92,14 +92,14 @@ func setUpgradeTypes(m *protocol.UpdateFeaturesRequest) {
 	}
 }
 
-// handleUpdateFeatures passes a change to the backup on, because that waits for the bucket.
 func (c *Controller) handleUpdateFeatures(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	if err := CheckRequestSize(request); err != nil {
 		return nil, err
 	}
 	m := request.(*protocol.UpdateFeaturesRequest)
-	if len(m.Backup) > 0 {
-		return c.ChangeBackup(ctx, m)
+	if m.RetiredBackup { // A broker of 1.0.0 has forwarded it.
+		return nil, protocol.Reject(protocol.ErrInvalidRequest,
+			"The active controller runs a newer version of Jocko than this tool and its broker. Upgrade every node, and the tool.")
 	}
 	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) { return c.decideUpdateFeatures(img, m) })
 }

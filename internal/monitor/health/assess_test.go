@@ -149,7 +149,7 @@ func TestEveryKind(t *testing.T) {
 		if (r.Status == Healthy) != isNotice || strings.Contains(summarize(r), "%") {
 			t.Errorf("%s: got %s: %s", kind, r.Status, summarize(r))
 		}
-		if got := DecodeReport(roundTrip(t, &protocol.DescribeClusterResponse{Health: r.Encode()}).Health); !reflect.DeepEqual(got, r) {
+		if got := DecodeReport(&roundTrip(t, &protocol.DescribeHealthResponse{Report: r.Encode()}).Report); !reflect.DeepEqual(got, r) {
 			t.Errorf("decoded %+v, want %+v", got, r)
 		}
 		if !strings.Contains(string(page), "| `"+string(kind)+"` |") {

@@ -6,14 +6,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-type (
-	wireReport = protocol.DescribeClusterResponseHealthReport
-	wireFault  = protocol.DescribeFaultsResponseFault
-)
+type wireFault = protocol.DescribeFaultsResponseFault
 
-// Encode returns the report as the Health field of a DescribeCluster response.
-func (r *Report) Encode() []wireReport {
-	out := wireReport{
+// Encode returns the report for a response to DescribeHealth.
+func (r *Report) Encode() protocol.HealthReport {
+	out := protocol.HealthReport{
 		Status: string(r.Status), ControllerId: r.Controller, ReportedBy: r.ReportedBy, MetadataAgeMs: r.MetadataAgeMs,
 		BrokersUp: r.Brokers, BrokersDown: r.BrokersDown, Voters: r.Voters, VotersDown: r.VotersDown,
 		PartitionCount: int32(r.Partitions),
@@ -21,36 +18,31 @@ func (r *Report) Encode() []wireReport {
 	for i := range r.Causes {
 		out.Causes = append(out.Causes, r.Causes[i].encode())
 	}
-	return []wireReport{out}
+	return out
 }
 
-func (c *Cause) encode() protocol.DescribeClusterResponseHealthCause {
-	out := protocol.DescribeClusterResponseHealthCause{
+func (c *Cause) encode() protocol.HealthReportCause {
+	out := protocol.HealthReportCause{
 		Kind: string(c.Kind), Status: string(c.Status), Summary: c.Summary, FaultCount: int32(c.Faults),
 	}
 	for _, s := range c.Subjects {
 		topic, partition := encodePartition(s.Partition)
-		out.Subjects = append(out.Subjects, protocol.DescribeClusterResponseHealthSubject{
+		out.Subjects = append(out.Subjects, protocol.HealthReportSubject{
 			BrokerId: s.Broker, LogDir: s.Dir, Topic: topic, Partition: partition, Detail: s.Detail, IsController: s.IsController,
 		})
 	}
 	for _, s := range c.Symptoms {
-		symptom := protocol.DescribeClusterResponseHealthSymptom{Condition: string(s.Condition)}
+		symptom := protocol.HealthReportSymptom{Condition: string(s.Condition)}
 		for _, p := range s.Partitions {
-			symptom.Partitions = append(symptom.Partitions, protocol.DescribeClusterResponseUnhealthyPartition(p))
+			symptom.Partitions = append(symptom.Partitions, protocol.HealthReportPartition(p))
 		}
 		out.Symptoms = append(out.Symptoms, symptom)
 	}
 	return out
 }
 
-// DecodeReport returns the report in the Health field of a DescribeCluster response, or nil if the broker has ignored
-// the request for one.
-func DecodeReport(field []wireReport) *Report {
-	if len(field) == 0 {
-		return nil
-	}
-	in := &field[0]
+// DecodeReport is the inverse of Report.Encode.
+func DecodeReport(in *protocol.HealthReport) *Report {
 	r := &Report{
 		Status: Status(in.Status), Causes: []Cause{}, Controller: in.ControllerId, ReportedBy: in.ReportedBy,
 		MetadataAgeMs: in.MetadataAgeMs, Brokers: copyIDs(in.BrokersUp), BrokersDown: copyIDs(in.BrokersDown),
@@ -62,7 +54,7 @@ func DecodeReport(field []wireReport) *Report {
 	return r
 }
 
-func decodeCause(in *protocol.DescribeClusterResponseHealthCause) Cause {
+func decodeCause(in *protocol.HealthReportCause) Cause {
 	c := Cause{
 		Kind: Kind(in.Kind), Status: Status(in.Status), Summary: in.Summary, Faults: int(in.FaultCount),
 		Subjects: []Subject{}, Symptoms: []Symptom{},

@@ -65,7 +65,8 @@ func New(o Options) *Monitor {
 // Register registers the handlers for other brokers' requests.
 func (m *Monitor) Register(h rpc.Handlers) {
 	h.Handle(protocol.DescribeFaults, m.handleDescribeFaults)
-	h.Handle(protocol.DescribeCluster, m.handleForwardedCheck)
+	h.Handle(protocol.DescribeHealth, m.handleForwardedCheck)
+	h.Handle(protocol.DescribeCluster, m.handlePreviousCheck)
 }
 
 // forwardTimeout leaves the controller time to finish one poll and to run another.
@@ -130,11 +131,14 @@ func (m *Monitor) askController(ctx context.Context, controller metadata.BrokerI
 func (m *Monitor) forward(ctx context.Context, to metadata.BrokerID, relay bool) (*health.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
-	resp, err := m.Nodes.Call(ctx, to, &protocol.DescribeClusterRequest{IncludeHealth: true, Relay: relay})
+	resp, err := m.Nodes.Call(ctx, to, &protocol.DescribeHealthRequest{Relay: relay})
+	if errors.Is(err, protocol.ErrUnsupportedVersion) {
+		return m.forwardToPreviousRelease(ctx, to, relay)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return health.DecodeReport(resp.Message.(*protocol.DescribeClusterResponse).Health), nil
+	return health.DecodeReport(&resp.Message.(*protocol.DescribeHealthResponse).Report), nil
 }
 
 // relay returns the controller's report if one of the brokers can obtain it, and otherwise nil. This broker may be the
@@ -159,20 +163,22 @@ func (m *Monitor) relay(ctx context.Context, brokers []int32) *health.Report {
 }
 
 func (m *Monitor) handleForwardedCheck(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
-	var report *health.Report
-	var err error
-	switch quorum := m.Quorum(); {
-	case quorum.IsLeader:
-		report, err = m.assess(ctx)
-	case quorum.Leader != metadata.NoLeader && request.(*protocol.DescribeClusterRequest).Relay:
-		report, err = m.forward(ctx, quorum.Leader, false)
-	default:
-		err = protocol.ErrNotController
-	}
+	report, err := m.checkForPeer(ctx, request.(*protocol.DescribeHealthRequest).Relay)
 	if err != nil {
 		return nil, err
 	}
-	return &protocol.DescribeClusterResponse{Health: report.Encode()}, nil
+	return &protocol.DescribeHealthResponse{Report: report.Encode()}, nil
+}
+
+// checkForPeer returns the controller's report. Without relay, only the controller itself does.
+func (m *Monitor) checkForPeer(ctx context.Context, relay bool) (*health.Report, error) {
+	switch quorum := m.Quorum(); {
+	case quorum.IsLeader:
+		return m.assess(ctx)
+	case quorum.Leader != metadata.NoLeader && relay:
+		return m.forward(ctx, quorum.Leader, false)
+	}
+	return nil, protocol.ErrNotController
 }
 
 // assess assesses the cluster as this broker sees it, with the given additional faults.

@@ -30,11 +30,11 @@ const (
 	offsetsPerInterval = 20_000
 )
 
-// Series is an hour of samples; see the schema of DescribeCluster.
-type Series = protocol.DescribeClusterResponseHistory
+// Series is an hour of samples; see the schema of DescribeHistory.
+type Series = protocol.DescribeHistoryResponse
 
 // A Rank is a topic or a group, and its value in the newest sample.
-type Rank = protocol.DescribeClusterResponseHistoryRank
+type Rank = protocol.DescribeHistoryResponseRank
 
 // Options configures New. All fields are required.
 type Options struct {

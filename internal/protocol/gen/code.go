@@ -51,6 +51,8 @@ func (b *block) encodeField(f schema.Field, flex string) string {
 	switch {
 	case f.Array:
 		return b.encodeArray(f, flex)
+	case f.Type == "retired":
+		return ""
 	case f.Struct && b.nullable(f):
 		return fmt.Sprintf("\tif e.present(%s, %s != nil) {\n\t\t%s.encode(e, version)\n\t}\n",
 			null, x, x)
@@ -125,7 +127,7 @@ func (b *block) differs(prefix string, f schema.Field) string {
 	case f.Array, f.Type == "bytes":
 		return fmt.Sprintf("len(%s) > 0", x)
 	case f.Struct && b.nullable(f):
-		inner := b.plan.block(b.goElement(f))
+		inner := b.plan.structOf(f)
 		conds := []string{x + " == nil"}
 		for _, g := range inner.fields {
 			conds = append(conds, inner.differs(x+".", g))
@@ -133,7 +135,7 @@ func (b *block) differs(prefix string, f schema.Field) string {
 		return "(" + strings.Join(conds, " || ") + ")"
 	case f.Struct, f.Type == "uuid":
 		return fmt.Sprintf("%s != (%s)", x, expr)
-	case b.goType(f) == f.Type && f.Type == "bool":
+	case b.goType(f) == "bool":
 		if expr == "true" {
 			return "!" + x
 		}
@@ -175,6 +177,8 @@ func (b *block) decodeField(f schema.Field, flex string) string {
 	switch {
 	case f.Array:
 		return b.decodeArray(f, flex)
+	case f.Type == "retired":
+		return fmt.Sprintf("\t%s = true\n\td.take(d.Remaining())\n", x)
 	case f.Struct && b.nullable(f):
 		return fmt.Sprintf("\tif d.present(%s) {\n\t\tif %s == nil {\n\t\t\t%s = new(%s)\n\t\t}\n\t\t%s.decode(d, version)\n\t} else {\n\t\t%s = nil\n\t}\n",
 			null, x, x, b.goElement(f), x, x)

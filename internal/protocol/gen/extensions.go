@@ -39,6 +39,7 @@ Jocko's own nodes and tools, and are not a stable interface for other programs.
 The page is generated from the schemas in ` + "`internal/protocol/schema`" + `, which have the full definitions. See
 [Adding a protocol extension](../internals/request-handling.md#adding-a-protocol-extension).
 `)
+	p.writeOperations(messages)
 	p.writeTaggedFields(fields)
 	p.writeJSONFields(fields)
 	p.writePrivateAPIs(messages)
@@ -88,19 +89,28 @@ func (p *page) writeJSONFields(fields []fieldPath) {
 	}
 }
 
-func (p *page) writePrivateAPIs(messages []*schema.Message) {
-	p.beginSection("Private APIs", fmt.Sprintf("APIs with keys from %d are served only over "+
-		"[inter-node RPC](../internals/rpc.md), never on a client listener.", schema.FirstExtensionKey),
-		"Key", "API", "Versions", "Description")
+func (p *page) writeOperations(messages []*schema.Message) {
+	p.beginSection("Admin operations", "Jocko's tools send each of these in the envelope `Admin`. The [API reference](apis.md#admin-operations) "+
+		"has their permissions.", "Key", "Operation", "Versions", "Description")
 	for _, m := range messages {
-		if m.Kind == schema.Request && m.IsExtension() {
+		if m.Kind == schema.Request && m.Key >= schema.FirstOperationKey {
+			p.writeRow(m.Key, linkSchema(apiName(m), m), m.Versions, p.describe(m.Name, m.Doc))
+		}
+	}
+}
+
+func (p *page) writePrivateAPIs(messages []*schema.Message) {
+	p.beginSection("Private APIs", "Apart from `Admin`, these APIs are served only over [inter-node RPC](../internals/rpc.md), "+
+		"never on a client listener.", "Key", "API", "Versions", "Description")
+	for _, m := range messages {
+		if m.Kind == schema.Request && m.IsExtension() && m.Key < schema.FirstOperationKey {
 			p.writeRow(m.Key, linkSchema(apiName(m), m), m.Versions, p.describe(m.Name, m.Doc))
 		}
 	}
 }
 
 func (p *page) writeCodes(fields []fieldPath) {
-	p.beginSection("Operation codes", "These fields select what a request does.",
+	p.beginSection("Codes", "These fields have named values.",
 		"Message", "Field", "Code", "Name", "Description")
 	for _, f := range fields {
 		for _, c := range f.Codes {

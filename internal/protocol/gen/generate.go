@@ -70,6 +70,7 @@ func keyTable(messages []*schema.Message) *bytes.Buffer {
 		fmt.Fprintf(w, "\t%s Key = %d\n", apiName(m), m.Key)
 	}
 	fmt.Fprintf(w, ")\n\n// firstInternalKey is the first Jocko-specific key.\nconst firstInternalKey = %d\n", schema.FirstExtensionKey)
+	fmt.Fprintf(w, "\n// firstOperationKey is the key of the first admin operation.\nconst firstOperationKey = %d\n", schema.FirstOperationKey)
 	fmt.Fprintf(w, "\nvar keys = [...]keyInfo{\n")
 	for _, m := range requests {
 		fmt.Fprintf(w, "\t%[1]s: {%[1]q, %d, %d, %d,\n\t\tfunc() Message { return New%[1]sRequest() }, "+

@@ -43,7 +43,7 @@ func (p *plan) visit(name string, doc []string, v schema.Versions, fields []sche
 		return f.Versions.Intersect(b.versions).Empty()
 	})
 	for _, f := range b.fields {
-		if f.Struct {
+		if f.Struct && !f.IsShared {
 			p.visit(p.goStruct(f.Type), nil, f.Versions.Intersect(b.versions),
 				p.Struct(f.Type).Fields)
 		}
@@ -150,9 +150,26 @@ func (p *plan) minField(f schema.Field, version int16, flex bool) int {
 	case f.Struct && f.Nullable.Contains(version):
 		return 1
 	case f.Struct:
-		return p.minSizeAt(p.Struct(f.Type).Fields, version)
+		return p.minStruct(f, schema.Versions{Min: version, Max: version})
 	}
 	return minPrimitive(f.Type, flex)
+}
+
+// minStruct returns the smallest encoded size of a field's struct in any version of v.
+func (p *plan) minStruct(f schema.Field, v schema.Versions) int {
+	s := p.Struct(f.Type)
+	if s.Shared != nil {
+		return newPlan(s.Shared).minSizeAt(s.Shared.Fields, 0)
+	}
+	return p.minSize(s.Fields, v)
+}
+
+// structOf returns the block of a field's struct.
+func (p *plan) structOf(f schema.Field) *block {
+	if f.IsShared {
+		return newPlan(p.Struct(f.Type).Shared).block(f.Type)
+	}
+	return p.block(p.goStruct(f.Type))
 }
 
 func minPrimitive(typ string, flex bool) int {
@@ -184,7 +201,7 @@ func minPrimitive(typ string, flex bool) int {
 func (b *block) minElement(f schema.Field) int {
 	v := f.Versions.Intersect(b.versions)
 	if f.Struct {
-		return max(b.plan.minSize(b.plan.Struct(f.Type).Fields, v), 1)
+		return max(b.plan.minStruct(f, v), 1)
 	}
 	if b.plan.Flexible.Intersect(v).Empty() {
 		return minPrimitive(f.Type, false)

@@ -45,7 +45,9 @@ func (b *block) goType(f schema.Field) string {
 func (b *block) goElement(f schema.Field) string {
 	switch {
 	case f.Struct:
-		return b.plan.goStruct(f.Type)
+		return b.plan.structOf(f).name
+	case f.Type == "retired":
+		return "bool"
 	case f.Type == "uuid":
 		return "UUID"
 	case f.Type == "records" && b.plan.Kind == schema.Response:
@@ -165,7 +167,7 @@ func primitiveZero(f schema.Field) (expr string, isZero bool) {
 		return strconv.Quote(f.Default), f.Default == ""
 	case "uuid":
 		return "UUID{}", true
-	case "bool":
+	case "bool", "retired":
 		return strconv.FormatBool(f.Default == "true"), f.Default != "true"
 	}
 	if f.Default == "" || f.Default == "0" {
@@ -176,7 +178,7 @@ func primitiveZero(f schema.Field) (expr string, isZero bool) {
 
 // literal returns a composite literal of a nested struct with its defaults.
 func (b *block) literal(f schema.Field) string {
-	inner := b.plan.block(b.plan.goStruct(f.Type))
+	inner := b.plan.structOf(f)
 	return inner.name + "{" + strings.Join(inner.defaults(), ", ") + "}"
 }
 

@@ -150,7 +150,7 @@ func (p *parser) field(words, doc []string) error {
 		m.Fields = append(m.Fields, f)
 		p.last = &m.Fields[len(m.Fields)-1]
 	}
-	if f.Struct {
+	if f.Struct && !f.IsShared {
 		p.open = append(p.open, -2)
 	}
 	return nil
@@ -192,6 +192,7 @@ func parseField(words []string) (Field, error) {
 	}
 	f.Name = words[0]
 	f.Type, f.Array = strings.CutPrefix(words[1], "[]")
+	f.Type, f.IsShared = strings.CutPrefix(f.Type, "@")
 	f.Struct = f.Type[0] >= 'A' && f.Type[0] <= 'Z'
 	if !f.Struct && !slices.Contains(primitives, f.Type) {
 		return f, fmt.Errorf("unknown type %q", words[1])
@@ -205,7 +206,7 @@ func parseField(words []string) (Field, error) {
 
 var primitives = []string{
 	"bool", "int8", "int16", "int32", "int64", "uint16", "uint32", "float64", "string",
-	"bytes", "records", "uuid",
+	"bytes", "records", "uuid", "retired",
 }
 
 func (f *Field) attributes(words []string) (err error) {
@@ -277,7 +278,10 @@ func (m *Message) check(fields []Field, path []string) error {
 		if f.Tag >= 0 && !m.Flexible.Covers(f.Tagged.Intersect(m.Versions)) {
 			return fmt.Errorf("%s is tagged in an inflexible version", f.Name)
 		}
-		if !f.Struct {
+		if f.Type == "retired" && f.Tag < 0 {
+			return fmt.Errorf("%s is retired, but not tagged", f.Name)
+		}
+		if !f.Struct || f.IsShared {
 			continue
 		}
 		if slices.Contains(path, f.Type) {

@@ -16,6 +16,9 @@
 // type, or a "struct" line at the end of the message when several fields share it. Lines of the form
 // "code Name 1" below a field name its values, and become constants.
 //
+// The type @Name is the data message of that name, from any file, so that several messages share one Go type. A tagged
+// field of the type "retired" stands for a field that an earlier release sent: it decodes to true whatever it holds.
+//
 // Lines that begin with "#" document the message, field or code below them; blank lines separate
 // messages. Jocko's extensions are recognized by their numbers: see Message.IsExtension and
 // Field.IsExtension.
@@ -29,6 +32,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -106,6 +110,8 @@ type Struct struct {
 	Versions Versions // those of the field or of the struct line that defines it
 	Fields   []Field
 	Common   bool // defined on a struct line of its own
+	// Shared is the data message that defines the struct, or nil. Load sets it, and Fields is then empty.
+	Shared *Message
 }
 
 // Field is one field of a message or of a struct.
@@ -114,7 +120,8 @@ type Field struct {
 	// element type for arrays: bool, int8 ... string, bytes, records, uuid, or a struct's name
 	Type     string
 	Array    bool
-	Struct   bool // Type names a Struct
+	Struct   bool // Type names a Struct, or a data message if IsShared
+	IsShared bool
 	Versions Versions
 	Nullable Versions
 	Default  string // as written; empty when HasDefault is false
@@ -138,6 +145,7 @@ type Code struct {
 // Jocko's extensions use numbers far above Kafka's, which leaves Kafka room to grow.
 const (
 	FirstExtensionKey    = 200
+	FirstOperationKey    = 300 // of the admin operations, which travel in the API Admin
 	FirstExtensionRecord = 100
 	FirstExtensionTag    = 1000
 )
@@ -193,5 +201,32 @@ func Load() ([]*Message, error) {
 		}
 		out = append(out, ms...)
 	}
-	return out, nil
+	return out, linkSharedStructs(out)
+}
+
+// linkSharedStructs gives each message a Struct for every data message that it uses. A data message must have a single,
+// flexible version, because it is encoded in the same way in every version of the messages that contain it.
+func linkSharedStructs(messages []*Message) error {
+	shareable := make(map[string]*Message)
+	for _, m := range messages {
+		if m.Kind == Data && m.Versions == (Versions{}) && m.Flexible.Contains(0) {
+			shareable[m.Name] = m
+		}
+	}
+	for _, m := range messages {
+		fields := slices.Clone(m.Fields)
+		for _, s := range m.Structs {
+			fields = append(fields, s.Fields...)
+		}
+		for _, f := range fields {
+			if !f.IsShared {
+				continue
+			}
+			if shareable[f.Type] == nil {
+				return fmt.Errorf("%s.txt: %s: %s is not a data message with the flexible version 0", m.File, m.Name, f.Type)
+			}
+			m.Structs = append(m.Structs, Struct{Name: f.Type, Versions: f.Versions, Shared: shareable[f.Type]})
+		}
+	}
+	return nil
 }

@@ -51,7 +51,7 @@ func (c *Checkpointer) logLowerRetention(before, after *protocol.BackupRecord) {
 
 // Expire serves `jocko backup expire`, which ends the grace period of a lower backup.retention.ms. The result's Checkpoints are the
 // ones that expire. The collector deletes them in the background. Expire fails if the bucket cannot be listed, or if the commit fails.
-func (c *Checkpointer) Expire(ctx context.Context, isDryRun bool) (*Result, error) {
+func (c *Checkpointer) Expire(ctx context.Context, isDryRun bool) (*protocol.ExpireBackupResponse, error) {
 	res, err := c.listExpiring(ctx)
 	if err != nil || isDryRun {
 		return res, err
@@ -68,7 +68,7 @@ func (c *Checkpointer) Expire(ctx context.Context, isDryRun bool) (*Result, erro
 }
 
 // listExpiring returns the checkpoints that are older than the configured backup.retention.ms.
-func (c *Checkpointer) listExpiring(ctx context.Context) (*Result, error) {
+func (c *Checkpointer) listExpiring(ctx context.Context) (*protocol.ExpireBackupResponse, error) {
 	b := c.opts.Store.Image().Backup()
 	if b == nil {
 		return nil, errors.New("the backup has not begun yet: see `jocko backup status`")
@@ -81,7 +81,7 @@ func (c *Checkpointer) listExpiring(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the checkpoints: %w", err)
 	}
-	res := &Result{BackupId: b.Id}
+	res := &protocol.ExpireBackupResponse{BackupId: b.Id}
 	for _, n := range listed {
 		if listed[len(listed)-1].ClockMs-n.ClockMs > c.opts.retention().Milliseconds() {
 			res.Checkpoints = append(res.Checkpoints, describeName(n))

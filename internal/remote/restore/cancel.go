@@ -4,15 +4,16 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Cancel deletes the named topics that are loading or, without names, all of them. No client has seen their records,
 // so delete.topic.enable does not apply. Cancel fails and deletes nothing if a named topic is not being restored.
-func (r *Restorer) Cancel(ctx context.Context, names []string, isDryRun bool) (*Result, error) {
-	res := new(Result)
-	completing := completingWith(ctx, func(*metadata.Image) Result { return *res })
+func (r *Restorer) Cancel(ctx context.Context, names []string, isDryRun bool) (*protocol.CancelRestoreResponse, error) {
+	res := new(protocol.CancelRestoreResponse)
+	completing := controller.WithOperationResponse(ctx, func(*metadata.Image) protocol.Message { return res })
 	err := r.opts.Controller.UpdateBackup(completing, func(img *metadata.Image) (records []metadata.Record, _ error) {
 		isNamed := make(map[string]bool)
 		for _, name := range names {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/access"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
@@ -15,7 +16,7 @@ const maxListedDeletions = 200
 
 // List returns the checkpoints of the cluster's own backup, and the deleted topics that it can restore, both newest first. It serves
 // the console, which cannot read the bucket itself. List fails with the errors of the store.
-func (r *Restorer) List(ctx context.Context) (*Result, error) {
+func (r *Restorer) List(ctx context.Context) (*protocol.ListBackupResponse, error) {
 	store, err := r.opts.Buckets.Own()
 	if err != nil {
 		return nil, err
@@ -25,7 +26,7 @@ func (r *Restorer) List(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	img := r.opts.Store.Image()
-	res := &Result{BackupId: remotemeta.OwnBackupID(img)}
+	res := &protocol.ListBackupResponse{BackupId: remotemeta.OwnBackupID(img)}
 	i := slices.IndexFunc(backups, func(b *archive.Backup) bool { return b.ID == res.BackupId })
 	if i < 0 { // The first checkpoint has not been written yet.
 		return res, nil

@@ -1,24 +1,18 @@
 package restore
 
 import (
-	"context"
-
-	"github.com/travisjeffery/jocko/internal/cluster/metadata"
-	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 )
 
 type (
-	// Request is an operator's request to restore.
-	Request = protocol.UpdateFeaturesRequestBackupChange
-	// Result is what an operator receives from a command.
-	Result = protocol.UpdateFeaturesResponseBackupResult
+	// Request is an operator's request to restore, and Result is its response.
+	Request = protocol.RestoreTopicsRequest
+	Result  = protocol.RestoreTopicsResponse
 	// Status says how far the restore of one topic has come.
-	Status = protocol.DescribeClusterResponseRestoreStatus
+	Status = protocol.DescribeBackupResponseRestore
 
-	restoredTopic    = protocol.UpdateFeaturesResponseRestoredTopic
-	listedCheckpoint = protocol.UpdateFeaturesResponseListedCheckpoint
+	restoredTopic = protocol.RestoredTopic
 )
 
 // These are the states that responses show an operator for a topic. Unlike metadata.RestoreState, they are never stored.
@@ -37,16 +31,8 @@ const (
 	stateRestored  = "restored"  // The restore is done. A repeated request also returns this state.
 )
 
-// completingWith returns the context for the commit that completes a request. If the controller fails after that commit,
-// the operator receives what describe returns for the resulting image.
-func completingWith(ctx context.Context, describe func(*metadata.Image) Result) context.Context {
-	return rpc.WithResponse(ctx, func(img *metadata.Image) protocol.Message {
-		return &protocol.UpdateFeaturesResponse{Backup: []Result{describe(img)}}
-	})
-}
-
-func describeName(n archive.Name) listedCheckpoint {
-	return listedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: n.IsInexact}
+func describeName(n archive.Name) protocol.ListedCheckpoint {
+	return protocol.ListedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: n.IsInexact}
 }
 
 // describeVersion returns the entry of a response for a topic of the backup, which has the given name in this cluster.

@@ -62,7 +62,7 @@ type target struct {
 
 // Restore plans a request and, unless it is a dry run, begins the restore. It does not wait for the records. If the
 // execution fails halfway, Restore returns the plan's result together with the error, and the request can be repeated.
-func (r *Restorer) Restore(ctx context.Context, req *Request, isDryRun bool) (*Result, error) {
+func (r *Restorer) Restore(ctx context.Context, req *Request) (*Result, error) {
 	if req.NewName != "" && len(req.Topics) != 1 {
 		return nil, errors.New("a restore under a new name (--as) requires exactly one topic")
 	}
@@ -105,7 +105,7 @@ func (r *Restorer) Restore(ctx context.Context, req *Request, isDryRun bool) (*R
 	}
 	p.response.Blockers = append(p.response.Blockers, p.blockers.Lines()...)
 	p.response.Notes = append(p.notes.Lines(), p.response.Notes...)
-	if isDryRun || len(p.response.Blockers) > 0 {
+	if req.DryRun || len(p.response.Blockers) > 0 {
 		return &p.response, nil
 	}
 	return &p.response, p.execute(ctx)

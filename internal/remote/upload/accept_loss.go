@@ -17,10 +17,10 @@ import (
 )
 
 // Result is what an operator receives from AcceptLoss.
-type Result = protocol.UpdateFeaturesResponseBackupResult
+type Result = protocol.AcceptTierLossResponse
 
-// AcceptLoss serves `jocko backup accept-loss`. It fills the holes of the named topics with gaps, and describes each in the result's Notes.
-// The Blockers describe the holes that it leaves, because a replica is uploading at least a part of them again.
+// AcceptLoss serves `jocko backup accept-loss`. It fills the holes of the named topics with gaps, and describes each in the result's Lost.
+// Recoverable describes the holes that it leaves, because a replica is uploading at least a part of them again.
 //
 // AcceptLoss fails if a topic is not tiered, or if the bucket cannot be used. The holes that it has filled until then stay filled.
 func (u *Uploader) AcceptLoss(ctx context.Context, names []string, isDryRun bool) (*Result, error) {
@@ -58,8 +58,8 @@ func (r *repairer) acceptLoss(ctx context.Context, names []string, isDryRun bool
 	})
 	res := &Result{BackupId: img.Backup().Id}
 	for _, id := range ids {
-		res.Notes = append(res.Notes, results[id].Notes...)
-		res.Blockers = append(res.Blockers, results[id].Blockers...)
+		res.Lost = append(res.Lost, results[id].Lost...)
+		res.Recoverable = append(res.Recoverable, results[id].Recoverable...)
 	}
 	return res, err
 }
@@ -81,7 +81,7 @@ func (r *repairer) acceptLossOf(ctx context.Context, img *metadata.Image, id par
 	for _, hole := range s.holes {
 		description := fmt.Sprintf("%s: %s", remotemeta.PartitionName(topic, id.Partition), hole.Range)
 		if holders := copies.listHolders(hole.Range); len(holders) > 0 {
-			res.Blockers = append(res.Blockers, fmt.Sprintf("%s are at least partly on %s, and are being uploaded again", description, health.NameBrokers(holders)))
+			res.Recoverable = append(res.Recoverable, fmt.Sprintf("%s are at least partly on %s, and are being uploaded again", description, health.NameBrokers(holders)))
 			remaining = append(remaining, hole)
 			continue
 		}
@@ -99,7 +99,7 @@ func (r *repairer) acceptLossOf(ctx context.Context, img *metadata.Image, id par
 		if len(copies.unavailable) > 0 {
 			description += fmt.Sprintf(" (the log on %s is unavailable, and may still have them)", health.NameBrokers(copies.unavailable))
 		}
-		res.Notes = append(res.Notes, description)
+		res.Lost = append(res.Lost, description)
 	}
 	if isDryRun {
 		remaining = s.holes

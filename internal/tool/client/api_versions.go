@@ -99,7 +99,9 @@ func compareAPIs(resp *kmsg.ApiVersionsResponse) []APIVersion {
 		return found[key]
 	}
 	for _, k := range resp.ApiKeys {
-		at(k.ApiKey).Broker = &VersionRange{k.MinVersion, k.MaxVersion}
+		if protocol.Key(k.ApiKey) != protocol.Admin { // Kafka's clients do not see it.
+			at(k.ApiKey).Broker = &VersionRange{k.MinVersion, k.MaxVersion}
+		}
 	}
 	for _, k := range protocol.Keys() {
 		if k.IsInternal() {

@@ -11,52 +11,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ErrNoBackup means that the cluster ignored a request about the online backup.
-var ErrNoBackup = errors.New("the cluster does not support online backups: it is Apache Kafka, or has nodes of an older Jocko version")
+// ErrNoBackup means that the cluster is not Jocko.
+var ErrNoBackup = errors.New("the cluster does not support online backups, because it is Apache Kafka")
 
 // backupChangeTimeout covers a checkpoint, and the creation of a cluster's topics.
 const backupChangeTimeout = 2 * time.Minute
 
 // DescribeBackup returns the status of the backup, of the restores in progress and of the named topics. It fails with ErrNoBackup,
 // or if the client lacks DESCRIBE on the cluster.
-func DescribeBackup(ctx context.Context, adm Client, topics ...string) (*protocol.DescribeClusterResponseBackupStatus, error) {
-	req := protocol.NewDescribeClusterRequest()
-	req.IncludeBackup = true
-	req.BackupTopics = topics
-	var resp protocol.DescribeClusterResponse
-	if err := sendExtended(ctx, adm.AnyBroker(), req, &resp); err != nil {
+func DescribeBackup(ctx context.Context, adm Client, topics ...string) (*protocol.DescribeBackupResponse, error) {
+	resp := new(protocol.DescribeBackupResponse)
+	if err := sendOperation(ctx, adm.AnyBroker(), &protocol.DescribeBackupRequest{Topics: topics}, resp, ErrNoBackup); err != nil {
 		return nil, err
 	}
-	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return nil, err
-	}
-	if len(resp.Backup) == 0 {
-		return nil, ErrNoBackup
-	}
-	return &resp.Backup[0], nil
+	return resp, nil
 }
 
-// ChangeBackup sends one of the actions of protocol.UpdateFeaturesRequestBackupChange. Blockers are not an error. It fails with
-// ErrNoBackup, or if the client lacks ALTER on the cluster or the controller rejects the change. After a timeout or a connection
-// error, the change may have been applied, and can be repeated.
-func ChangeBackup(ctx context.Context, adm Client, change protocol.UpdateFeaturesRequestBackupChange, isDryRun bool,
-) (*protocol.UpdateFeaturesResponseBackupResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, backupChangeTimeout+adm.Timeout())
-	defer cancel()
-	req := &protocol.UpdateFeaturesRequest{
-		TimeoutMs: int32(backupChangeTimeout.Milliseconds()), ValidateOnly: isDryRun, Backup: []protocol.UpdateFeaturesRequestBackupChange{change},
+// SendBackupOperation sends an operation of the backup that the controller serves, such as a protocol.RestoreTopicsRequest, and
+// returns its response, whose type is R. Blockers are not an error. It fails with ErrNoBackup, or if the client lacks a permission
+// or the controller rejects the operation. After a timeout or a connection error, a change may have been applied.
+func SendBackupOperation[R protocol.Message](ctx context.Context, adm Client, req protocol.Message) (resp R, err error) {
+	received := req.Key().NewResponse()
+	if err := sendToController(ctx, adm, req, received, backupChangeTimeout, ErrNoBackup); err != nil {
+		return resp, err
 	}
-	var resp protocol.UpdateFeaturesResponse
-	if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
-		return nil, err
-	}
-	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return nil, err
-	}
-	if len(resp.Backup) == 0 {
-		return nil, ErrNoBackup
-	}
-	return &resp.Backup[0], nil
+	return received.(R), nil
 }
 
 // BackupStatus is the result of DescribeBackup in the form that tools print. Times are in Unix ms, or 0 for never.
@@ -80,7 +59,7 @@ type BackupStatus struct {
 	Restores         []RestoreStatus `json:"restores"`
 }
 
-// RestoreStatus is protocol.DescribeClusterResponseRestoreStatus in the form that tools print.
+// RestoreStatus is protocol.DescribeBackupResponseRestore in the form that tools print.
 type RestoreStatus struct {
 	Topic           string   `json:"topic"`
 	State           string   `json:"state"` // restoring, failed or restored

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/security/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
@@ -33,7 +34,7 @@ import (
 type Options struct {
 	Seeds   []string      // host:port of one or more brokers, in the order they are tried
 	Timeout time.Duration // per request, including dialing and retries
-	Name    string        // client ID and software name
+	Name    string        // client ID and software name; admin operations need one that begins with "jocko"
 	Version string        // software version
 	// OnNoResponse, if not nil, is called once if no broker responds within NoResponseDelay.
 	OnNoResponse func()
@@ -66,6 +67,7 @@ type Client struct {
 // invalid.
 func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 	wire, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.MaxVersions(envelope.Versions()),
 		kgo.SeedBrokers(o.Seeds...),
 		kgo.ClientID(o.Name),
 		kgo.SoftwareNameAndVersion(o.Name, o.Version),
@@ -90,7 +92,8 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 	return c, nil
 }
 
-// Wrap returns a Client that uses an existing franz-go client.
+// Wrap returns a Client that uses an existing franz-go client. For admin operations, that must come from Open or have the options
+// of envelope.Enable.
 func Wrap(wire *kgo.Client) Client {
 	return Client{Client: kadm.NewClient(wire), Wire: wire, liveness: new(liveness)}
 }

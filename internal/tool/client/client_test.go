@@ -33,7 +33,7 @@ func TestOpenTimesOut(t *testing.T) {
 			return nil, ctx.Err()
 		})
 		_, err := Open(t.Context(), Options{
-			Seeds: []string{"broker:9092"}, Timeout: 5 * time.Second, Name: "test", Version: "1",
+			Seeds: []string{"broker:9092"}, Timeout: 5 * time.Second, Name: "jocko-test", Version: "1",
 			OnNoResponse: func() { notified = append(notified, time.Since(began)) },
 		}, blockingDialer)
 		var unreachable *UnreachableError
@@ -52,7 +52,7 @@ func TestOpenRetries(t *testing.T) {
 		attempts := 0
 		errDial := errors.New("no such broker yet")
 		_, err := Open(t.Context(), Options{
-			Seeds: []string{"broker:9092"}, Timeout: time.Second, Name: "test", Version: "1",
+			Seeds: []string{"broker:9092"}, Timeout: time.Second, Name: "jocko-test", Version: "1",
 		}, kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 			attempts++
 			return nil, errDial
@@ -91,7 +91,7 @@ func TestFirstRequestOfConnectionIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := startBroker(t)
 		var hasCrashed atomic.Bool
-		adm, err := Open(t.Context(), Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "test", Version: "1"},
+		adm, err := Open(t.Context(), Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "jocko-test", Version: "1"},
 			kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := cluster.Dial(ctx, network, addr)
 				return &crashingConn{Conn: conn, key: kmsg.CreateTopics, hasCrashed: &hasCrashed}, err
@@ -111,7 +111,7 @@ func TestFirstRequestOfConnectionIsRetried(t *testing.T) {
 func TestOpenKeepsCauseAtDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := Open(t.Context(), Options{
-			Seeds: []string{"broker:9092"}, Timeout: time.Second, Name: "test", Version: "1",
+			Seeds: []string{"broker:9092"}, Timeout: time.Second, Name: "jocko-test", Version: "1",
 		}, kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			if deadline, _ := ctx.Deadline(); time.Until(deadline) <= retryBackoff {
 				return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
@@ -129,7 +129,7 @@ func TestOpenFailsFastOnNonKafkaPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		_, err := Open(t.Context(), Options{
-			Seeds: []string{"web:80"}, Timeout: time.Second, Name: "test", Version: "1",
+			Seeds: []string{"web:80"}, Timeout: time.Second, Name: "jocko-test", Version: "1",
 		}, kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 			conn, web := net.Pipe()
 			go func() {
@@ -185,7 +185,7 @@ func connect(t *testing.T, config ...string) Client {
 	t.Helper()
 	c, err := Open(t.Context(), Options{
 		Seeds:   startBroker(t, config...).Addrs(),
-		Timeout: 10 * time.Second, Name: "test", Version: "1",
+		Timeout: 10 * time.Second, Name: "jocko-test", Version: "1",
 	}, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ func openWithoutCoordinator(t *testing.T, timeout time.Duration, failures *atomi
 		}
 	}
 	seeds := startBroker(t).Addrs()
-	adm, err := Open(t.Context(), Options{Seeds: seeds, Timeout: time.Minute, Name: "test", Version: "1"}, kgo.RetryTimeout(timeout),
+	adm, err := Open(t.Context(), Options{Seeds: seeds, Timeout: time.Minute, Name: "jocko-test", Version: "1"}, kgo.RetryTimeout(timeout),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			broker, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err != nil {

@@ -3,10 +3,11 @@ package client
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 )
 
 // FlattenShardErrors replaces a kadm.ShardErrors with its distinct underlying errors. It returns other errors
@@ -27,8 +28,8 @@ func FlattenShardErrors(err error) error {
 	return errors.Join(errs...)
 }
 
-// IsUnsupported reports whether the cluster does not support the request. kgo does not export this error.
-func IsUnsupported(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
+// IsUnsupported reports whether the cluster does not support the request.
+func IsUnsupported(err error) bool { return envelope.IsUnsupported(err) }
 
 // CodeError converts a response's error code and optional message to an error. It returns nil for code 0.
 func CodeError(code int16, message *string) error {

@@ -14,8 +14,8 @@ import (
 // only way to use them; see docs/reference/protocol-extensions.md. A broker without an extension ignores it, and its
 // fields in resp then have their defaults.
 //
-// The destination is adm.Wire.Broker(id) for one broker, or adm.Wire for the API's usual recipient, which is the
-// controller for the reassignment APIs. kgo selects routing, retries, timeouts and throttling by the kmsg type of a
+// The destination is adm.Wire.Broker(id) for one broker, or adm.Wire for the API's usual recipient.
+// kgo selects routing, retries, timeouts and throttling by the kmsg type of a
 // message, so both messages are converted through their encodings. kmsg preserves the tagged fields that it does not
 // know.
 //

@@ -55,10 +55,6 @@ func TestSendExtendedPreservesMessages(t *testing.T) {
 			resp: &protocol.DescribeLogDirsResponse{},
 		},
 		{
-			req:  &protocol.AlterReplicaLogDirsRequest{Repairs: []protocol.AlterReplicaLogDirsRequestRepair{{Name: "a"}}},
-			resp: &protocol.AlterReplicaLogDirsResponse{RepairResults: []protocol.AlterReplicaLogDirsResponseRepairResult{{}}},
-		},
-		{
 			req:          &protocol.AlterPartitionReassignmentsRequest{TimeoutMs: 5, Operation: []byte("{}")},
 			resp:         &protocol.AlterPartitionReassignmentsResponse{ErrorMessage: new(""), Status: []byte("{}")},
 			toController: true,

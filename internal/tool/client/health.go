@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -170,11 +171,15 @@ func chooseReport(a, b *health.Report) *health.Report {
 // askForReport asks one broker. The report waits for brokers that hang, so b should be a withoutTimeout: kgo sends requests
 // that have a timeout field on a separate connection, where this one does not hold up the others.
 func askForReport(ctx context.Context, b kmsg.Requestor) healthAnswer {
-	req := protocol.NewDescribeClusterRequest()
-	req.IncludeHealth = true
-	var resp protocol.DescribeClusterResponse
-	if err := sendExtended(ctx, b, req, &resp); err != nil {
+	var resp protocol.DescribeHealthResponse
+	switch err := sendOperation(ctx, b, new(protocol.DescribeHealthRequest), &resp, envelope.ErrNotJocko); {
+	case errors.Is(err, envelope.ErrNotJocko):
+		return healthAnswer{}
+	case errors.Is(err, envelope.ErrOutdatedBroker):
+		report, err := askPreviousReleaseForReport(ctx, b)
+		return healthAnswer{report, err}
+	case err != nil:
 		return healthAnswer{err: err}
 	}
-	return healthAnswer{health.DecodeReport(resp.Health), CodeError(resp.ErrorCode, resp.ErrorMessage)}
+	return healthAnswer{report: health.DecodeReport(&resp.Report)}
 }

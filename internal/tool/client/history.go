@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -64,7 +65,7 @@ type HistoryRank struct {
 // historyTimeout is how long a broker has to return its history, which is in its memory.
 const historyTimeout = 2 * time.Second
 
-type historySeries = protocol.DescribeClusterResponseHistory
+type historySeries = protocol.DescribeHistoryResponse
 
 // A brokerHistory is the result of requesting one broker's history.
 type brokerHistory struct {
@@ -112,26 +113,27 @@ func DescribeHistory(ctx context.Context, adm Client, q HistoryQuery) (*History,
 const gapUnsupported = "keeps no history"
 
 func requestHistory(ctx context.Context, adm Client, id int32, q HistoryQuery) brokerHistory {
-	req := &protocol.DescribeClusterRequest{EndpointType: 1, HistoryScope: protocol.HistoryOfBroker, HistoryName: cmp.Or(q.Topic, q.Group)}
+	req := &protocol.DescribeHistoryRequest{Scope: protocol.HistoryOfBroker, Name: cmp.Or(q.Topic, q.Group)}
 	switch {
 	case q.Topic != "":
-		req.HistoryScope = protocol.HistoryOfTopic
+		req.Scope = protocol.HistoryOfTopic
 	case q.Group != "":
-		req.HistoryScope = protocol.HistoryOfGroup
+		req.Scope = protocol.HistoryOfGroup
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	var resp protocol.DescribeClusterResponse
-	if err := sendExtended(ctx, adm.Wire.Broker(int(id)), req, &resp); err != nil {
+	series := new(historySeries)
+	err := sendOperation(ctx, adm.Wire.Broker(int(id)), req, series, envelope.ErrNotJocko)
+	switch _, isRejection := errors.AsType[*kerr.Error](err); {
+	case errors.Is(err, envelope.ErrNotJocko):
+		return brokerHistory{id: id, gap: gapUnsupported}
+	case errors.Is(err, envelope.ErrOutdatedBroker):
+		return brokerHistory{id: id, gap: "needs an upgrade"}
+	case isRejection:
+		return brokerHistory{id: id, err: err}
+	case err != nil:
 		return brokerHistory{id: id, gap: "did not respond"}
 	}
-	if err := CodeError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return brokerHistory{id: id, err: err}
-	}
-	if len(resp.History) == 0 {
-		return brokerHistory{id: id, gap: gapUnsupported}
-	}
-	series := &resp.History[0]
 	if series.IntervalMs <= 0 || series.SampleCount < 0 || int(series.SampleCount) != max(len(series.BytesIn), len(series.Lag)) {
 		return brokerHistory{id: id, err: wrapBrokerError(id, errors.New("its history is malformed"))}
 	}

@@ -264,6 +264,14 @@ func findResponsiveBroker(ctx context.Context, adm Client) *kgo.Broker {
 	return nil
 }
 
+// selectOneBroker returns a broker that responds, if there is one. Unlike AnyBroker, it sends every request to the same broker.
+func selectOneBroker(ctx context.Context, adm Client) kmsg.Requestor {
+	if b := findResponsiveBroker(ctx, adm); b != nil {
+		return b
+	}
+	return slices.Concat(adm.Wire.DiscoveredBrokers(), adm.Wire.SeedBrokers())[0]
+}
+
 func newAPIVersionsRequest() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = softwareName, KafkaRelease

@@ -11,8 +11,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ErrNoMirroring means that the cluster ignored a request about mirrors.
-var ErrNoMirroring = errors.New("the cluster does not support mirrors: it is Apache Kafka, or has nodes of an older Jocko version")
+// ErrNoMirroring means that the cluster is not Jocko.
+var ErrNoMirroring = errors.New("the cluster does not support mirrors, because it is Apache Kafka")
 
 // MirrorPromoted is the state of a mirror or a topic that no longer follows its source.
 const MirrorPromoted = "promoted"
@@ -176,18 +176,8 @@ func DescribeMirror(ctx context.Context, adm Client, name string) (Mirror, error
 }
 
 func requestMirrors(ctx context.Context, adm Client, name string) ([]Mirror, error) {
-	req := protocol.NewDescribeClusterRequest()
-	req.IncludeMirrors = true
-	req.MirrorName = name
-	var outer protocol.DescribeClusterResponse
-	if err := sendExtended(ctx, adm.AnyBroker(), req, &outer); err != nil {
-		return nil, err
-	}
-	if err := CodeError(outer.ErrorCode, outer.ErrorMessage); err != nil {
-		return nil, err
-	}
-	resp, err := decodeMirrorResponse(outer.Mirrors)
-	if err != nil {
+	var resp protocol.DescribeMirrorsResponse
+	if err := sendOperation(ctx, adm.AnyBroker(), &protocol.DescribeMirrorsRequest{Name: name}, &resp, ErrNoMirroring); err != nil {
 		return nil, err
 	}
 	mirrors := []Mirror{}
@@ -197,18 +187,7 @@ func requestMirrors(ctx context.Context, adm Client, name string) ([]Mirror, err
 	return mirrors, nil
 }
 
-func decodeMirrorResponse(embedded []byte) (*protocol.ManageMirrorResponse, error) {
-	if len(embedded) == 0 {
-		return nil, ErrNoMirroring
-	}
-	resp := new(protocol.ManageMirrorResponse)
-	if err := protocol.DecodeEmbedded(embedded, resp); err != nil {
-		return nil, fmt.Errorf("malformed mirror response: %w", err)
-	}
-	return resp, CodeError(resp.ErrorCode, resp.ErrorMessage)
-}
-
-func convertMirror(m *protocol.ManageMirrorResponseMirror) Mirror {
+func convertMirror(m *protocol.MirrorStatus) Mirror {
 	mirror := Mirror{
 		Name: m.Name, SourceClusterID: m.SourceClusterId, Bootstrap: emptyIfNil(m.Bootstrap), SourceConfig: m.ConfigFile,
 		IncludeTopics: emptyIfNil(m.IncludeTopics), ExcludeTopics: emptyIfNil(m.ExcludeTopics),
@@ -245,47 +224,3 @@ func percentCopied(total, missing int64) int {
 
 // emptyIfNil keeps a list from being null in JSON.
 func emptyIfNil(list []string) []string { return append([]string{}, list...) }
-
-// ChangeMirror sends any action but protocol.MirrorDescribe, and waits for up to a minute beyond the client's timeout.
-// Blockers are not an error. It fails with ErrNoMirroring, or if the client lacks ALTER on the cluster or the controller
-// rejects the change. After a timeout or a connection error, the change may have been applied.
-func ChangeMirror(ctx context.Context, adm Client, change *protocol.ManageMirrorRequest) (MirrorChange, error) {
-	ctx, cancel := context.WithTimeout(ctx, mirrorChangeTimeout+adm.Timeout())
-	defer cancel()
-	req := &protocol.UpdateFeaturesRequest{
-		TimeoutMs: int32(mirrorChangeTimeout.Milliseconds()), Mirror: protocol.EncodeEmbedded(change),
-	}
-	var outer protocol.UpdateFeaturesResponse
-	if err := sendExtended(ctx, adm.Wire, req, &outer); err != nil {
-		return MirrorChange{}, err
-	}
-	if err := CodeError(outer.ErrorCode, outer.ErrorMessage); err != nil {
-		return MirrorChange{}, err
-	}
-	resp, err := decodeMirrorResponse(outer.Mirror)
-	if err != nil {
-		return MirrorChange{}, err
-	}
-	result := MirrorChange{Blockers: emptyIfNil(resp.Blockers), Notes: emptyIfNil(resp.Notes), Topics: emptyIfNil(resp.Topics)}
-	if change.Action == protocol.MirrorCreate {
-		result.Plan = convertMirrorPlan(&resp.Plan)
-	}
-	for _, c := range resp.Cuts {
-		result.Cuts = append(result.Cuts, MirrorCut(c))
-	}
-	for _, o := range resp.CappedOffsets {
-		result.CappedOffsets = append(result.CappedOffsets, MirrorCappedOffset{o.GroupId, o.Topic, o.Partition, o.SourceOffset, o.Offset})
-	}
-	return result, nil
-}
-
-func convertMirrorPlan(p *protocol.ManageMirrorResponsePlan) *MirrorPlan {
-	plan := &MirrorPlan{
-		SourceClusterID: p.SourceClusterId, Topics: []MirrorPlannedTopic{}, RequiredBytes: p.RequiredBytes,
-		AvailableBytes: p.AvailableBytes, GroupCount: p.GroupCount, ACLCount: p.AclCount,
-	}
-	for _, t := range p.Topics {
-		plan.Topics = append(plan.Topics, MirrorPlannedTopic(t))
-	}
-	return plan
-}

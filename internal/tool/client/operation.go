@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -12,63 +11,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
-	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ErrNoBalancer means that the cluster ignored an operation.
+// ErrNoBalancer means that the cluster is not Jocko.
 var ErrNoBalancer = errors.New("the cluster has no balancer, because it is Apache Kafka")
 
 // SendOperation sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
 // which it then performs with Kafka's requests.
 func SendOperation(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
-	encoded, err := requestOperation(ctx, adm, &op)
-	if err != nil {
-		return nil, err
-	}
-	if len(encoded) == 0 {
-		if op.Kind == balance.Assignment {
-			return assignWithoutBalancer(ctx, adm, &op)
-		}
-		return nil, ErrNoBalancer
-	}
-	status := new(balance.Status)
-	if err := json.Unmarshal(encoded, status); err != nil {
-		return nil, fmt.Errorf("malformed status: %w", err)
-	}
-	return status, nil
-}
-
-// requestOperation returns the operation's balance.Status as JSON, or nothing if the cluster ignored the operation.
-// The request lists no topics, so it then has no effect.
-func requestOperation(ctx context.Context, adm Client, op *balance.Operation) (status []byte, err error) {
-	body, err := json.Marshal(op)
-	if err != nil {
-		return nil, err
-	}
-	timeoutMs := int32(30_000)
+	timeout := 30 * time.Second
 	if deadline, ok := ctx.Deadline(); ok {
-		timeoutMs = int32(min(time.Until(deadline).Milliseconds(), math.MaxInt32))
+		timeout = min(time.Until(deadline), math.MaxInt32*time.Millisecond)
 	}
-	if op.IsChange() {
-		req := &protocol.AlterPartitionReassignmentsRequest{
-			TimeoutMs: timeoutMs, AllowReplicationFactorChange: true, Operation: body,
-		}
-		var resp protocol.AlterPartitionReassignmentsResponse
-		if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
-			return nil, err
-		}
-		return resp.Status, CodeError(resp.ErrorCode, resp.ErrorMessage)
-	}
-	req := &protocol.ListPartitionReassignmentsRequest{
-		TimeoutMs: timeoutMs, Operation: body,
-		Topics: []protocol.ListPartitionReassignmentsRequestListPartitionReassignmentsTopics{}, // nil would mean all
-	}
-	var resp protocol.ListPartitionReassignmentsResponse
-	if err := sendExtended(ctx, adm.Wire, req, &resp); err != nil {
+	req := op.Request()
+	resp := req.Key().NewResponse()
+	switch err := sendToController(ctx, adm, req, resp, timeout, ErrNoBalancer); {
+	case errors.Is(err, envelope.ErrOutdatedBroker):
+		return balanceInMixedCluster(ctx, adm, &op, timeout)
+	case errors.Is(err, ErrNoBalancer) && op.Kind == balance.Assignment:
+		return assignWithoutBalancer(ctx, adm, &op)
+	case err != nil:
 		return nil, err
 	}
-	return resp.Status, CodeError(resp.ErrorCode, resp.ErrorMessage)
+	return balance.DecodeStatus(balance.StatusField(resp)), nil
 }
 
 // assignWithoutBalancer performs an assignment with KIP-455 alone. Disk space is not checked, and sizes are unknown.

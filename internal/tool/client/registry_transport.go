@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -25,11 +27,11 @@ func (adm Client) RegistryTransport() http.RoundTripper { return registryTranspo
 type registryTransport struct{ adm Client }
 
 func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	req := &protocol.DescribeClusterRequest{EndpointType: 1, RegistryMethod: r.Method, RegistryTarget: r.URL.RequestURI()}
+	req := &protocol.QueryRegistryRequest{Method: r.Method, Target: r.URL.RequestURI()}
 	if r.Body != nil {
 		defer r.Body.Close()
 		var err error
-		if req.RegistryBody, err = io.ReadAll(r.Body); err != nil {
+		if req.Body, err = io.ReadAll(r.Body); err != nil {
 			return nil, err
 		}
 	}
@@ -38,37 +40,47 @@ func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	return &http.Response{
-		StatusCode: int(resp.RegistryStatus), Status: http.StatusText(int(resp.RegistryStatus)), Request: r,
-		Header: make(http.Header), ContentLength: int64(len(resp.RegistryBody)), Body: io.NopCloser(bytes.NewReader(resp.RegistryBody)),
+		StatusCode: int(resp.Status), Status: http.StatusText(int(resp.Status)), Request: r,
+		Header: make(http.Header), ContentLength: int64(len(resp.Body)), Body: io.NopCloser(bytes.NewReader(resp.Body)),
 	}, nil
 }
 
-// send tries further brokers if the first has no registry, which need not be enabled on all of them.
-func (t registryTransport) send(ctx context.Context, req *protocol.DescribeClusterRequest) (*protocol.DescribeClusterResponse, error) {
-	first := new(protocol.DescribeClusterResponse)
-	err := sendExtended(ctx, t.selectBroker(ctx, req.RegistryMethod), req, first)
-	if err != nil && IsUnsupported(err) { // Kafka before 2.8 lacks the API
-		return nil, ErrNoRegistry
+// query sends a request to one broker. The status is 0 if that broker has no registry.
+func (t registryTransport) query(ctx context.Context, to kmsg.Requestor, req *protocol.QueryRegistryRequest,
+) (*protocol.QueryRegistryResponse, error) {
+	resp := new(protocol.QueryRegistryResponse)
+	err := sendOperation(ctx, to, req, resp, ErrNoRegistry)
+	if errors.Is(err, envelope.ErrOutdatedBroker) {
+		return queryRegistryInMixedCluster(ctx, t.adm, to, req)
 	}
-	if err != nil || first.RegistryStatus != 0 {
+	return resp, err
+}
+
+// send tries further brokers if the first has no registry, which need not be enabled on all of them.
+func (t registryTransport) send(ctx context.Context, req *protocol.QueryRegistryRequest) (*protocol.QueryRegistryResponse, error) {
+	first, err := t.query(ctx, t.selectBroker(ctx, req.Method), req)
+	if err != nil || first.Status != 0 {
 		return first, err
 	}
-	if req.RegistryMethod == http.MethodGet {
-		resp, err := t.sendToAll(ctx, req, first)
+	brokers, err := t.adm.ListBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if req.Method == http.MethodGet {
+		resp, err := t.sendToAll(ctx, req, brokers)
 		if errors.Is(err, ErrNoRegistry) {
 			err = t.explainMissingRegistry(ctx)
 		}
 		return resp, err
 	}
-	for _, b := range first.Brokers {
-		to := t.adm.ToBroker(Broker{ID: b.BrokerId, Host: b.Host, Port: b.Port})
-		isDeletion := req.RegistryMethod == http.MethodDelete
+	for _, b := range brokers {
+		to := t.adm.ToBroker(Broker{ID: b.NodeID, Host: b.Host, Port: b.Port})
+		isDeletion := req.Method == http.MethodDelete
 		if isDeletion { // a second attempt could delete another version
-			to = t.adm.Wire.Broker(int(b.BrokerId))
+			to = t.adm.Wire.Broker(int(b.NodeID))
 		}
-		resp := new(protocol.DescribeClusterResponse)
-		err := sendExtended(ctx, to, req, resp)
-		if err == nil && resp.RegistryStatus != 0 || err != nil && (isDeletion || ctx.Err() != nil) {
+		resp, err := t.query(ctx, to, req)
+		if err == nil && resp.Status != 0 || err != nil && (isDeletion || ctx.Err() != nil) {
 			return resp, err
 		}
 	}
@@ -77,23 +89,22 @@ func (t registryTransport) send(ctx context.Context, req *protocol.DescribeClust
 
 // sendToAll sends a request that changes nothing to all brokers at once, and returns the first response of a registry. Each
 // producer checks for its topic's schema, and must not wait for a large cluster's brokers in turn.
-func (t registryTransport) sendToAll(ctx context.Context, req *protocol.DescribeClusterRequest, cluster *protocol.DescribeClusterResponse,
-) (*protocol.DescribeClusterResponse, error) {
-	if len(cluster.Brokers) == 1 { // That broker has responded already.
+func (t registryTransport) sendToAll(ctx context.Context, req *protocol.QueryRegistryRequest, brokers kadm.BrokerDetails,
+) (*protocol.QueryRegistryResponse, error) {
+	if len(brokers) == 1 { // That broker has responded already.
 		return nil, ErrNoRegistry
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	outcomes := make(chan outcome[*protocol.DescribeClusterResponse], len(cluster.Brokers))
-	for _, b := range cluster.Brokers {
+	outcomes := make(chan outcome[*protocol.QueryRegistryResponse], len(brokers))
+	for _, b := range brokers {
 		go func() {
-			own, resp := *req, new(protocol.DescribeClusterResponse)
-			err := sendExtended(ctx, t.adm.ToBroker(Broker{ID: b.BrokerId, Host: b.Host, Port: b.Port}), &own, resp)
-			outcomes <- outcome[*protocol.DescribeClusterResponse]{resp, err}
+			resp, err := t.query(ctx, t.adm.ToBroker(Broker{ID: b.NodeID, Host: b.Host, Port: b.Port}), req)
+			outcomes <- outcome[*protocol.QueryRegistryResponse]{resp, err}
 		}()
 	}
-	for range cluster.Brokers {
-		if o := <-outcomes; o.err == nil && o.value.RegistryStatus != 0 || o.err != nil && ctx.Err() != nil {
+	for range brokers {
+		if o := <-outcomes; o.err == nil && o.value.Status != 0 || o.err != nil && ctx.Err() != nil {
 			return o.value, o.err
 		}
 	}
@@ -111,12 +122,11 @@ func (t registryTransport) explainMissingRegistry(ctx context.Context) error {
 		return err
 	}
 	isJocko, unavailable := QueryBrokers(ctx, t.adm, "schema registry", brokers, func(ctx context.Context, b Broker) ([]bool, error) {
-		resp, err := newAPIVersionsRequest().RequestWith(ctx, t.adm.ToBroker(b))
+		isJocko, err := envelope.IsJocko(ctx, t.adm.ToBroker(b))
 		if err != nil {
 			return nil, err
 		}
-		isVersion := func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == jockoVersionFeature }
-		return []bool{slices.ContainsFunc(resp.SupportedFeatures, isVersion)}, nil
+		return []bool{isJocko}, nil
 	})
 	if unavailable == nil || !slices.Contains(isJocko, true) {
 		return ErrNoRegistry
@@ -129,8 +139,5 @@ func (t registryTransport) selectBroker(ctx context.Context, method string) kmsg
 	if method == http.MethodGet {
 		return t.adm.AnyBroker()
 	}
-	if b := findResponsiveBroker(ctx, t.adm); b != nil {
-		return withoutTimeout{b}
-	}
-	return withoutTimeout{slices.Concat(t.adm.Wire.DiscoveredBrokers(), t.adm.Wire.SeedBrokers())[0]}
+	return withoutTimeout{selectOneBroker(ctx, t.adm)}
 }

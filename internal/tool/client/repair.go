@@ -93,28 +93,21 @@ func describeRepairsAt(ctx context.Context, to kmsg.Requestor, broker int32) (co
 // only the directory has. Unless force is set, it returns POLICY_VIOLATION if there are any, or if the directory has a
 // KeepReason. It also fails with the error of the request.
 func PlanRemoval(ctx context.Context, adm Client, q *QuarantinedDir, force bool) ([]Loss, error) {
-	r, err := sendRepair(ctx, adm, q.Broker, protocol.AlterReplicaLogDirsRequestRepair{
-		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force, ValidateOnly: true,
-	})
-	if r == nil {
-		return []Loss{}, err
-	}
-	return decodeLosses(r), err
+	var resp protocol.RemoveQuarantinedResponse
+	err := sendRepair(ctx, adm, q.Broker, &protocol.RemoveQuarantinedRequest{LogDir: q.Dir, Name: q.Name, Force: force, DryRun: true}, &resp)
+	return decodeLosses(resp.Losses), err
 }
 
 // RemoveQuarantined deletes a quarantined directory. It fails like PlanRemoval, and with POLICY_VIOLATION if more offsets
 // would be lost than the accepted ones, which PlanRemoval has returned.
 func RemoveQuarantined(ctx context.Context, adm Client, q *QuarantinedDir, force bool, accepted []Loss) error {
-	_, err := sendRepair(ctx, adm, q.Broker, protocol.AlterReplicaLogDirsRequestRepair{
-		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force,
-		MaxLostOffsets: countLost(accepted),
-	})
-	return err
+	req := &protocol.RemoveQuarantinedRequest{LogDir: q.Dir, Name: q.Name, Force: force, MaxLostOffsets: countLost(accepted)}
+	return sendRepair(ctx, adm, q.Broker, req, new(protocol.RemoveQuarantinedResponse))
 }
 
-func decodeLosses(r *protocol.AlterReplicaLogDirsResponseRepairResult) []Loss {
+func decodeLosses(ranges []protocol.LostRange) []Loss {
 	losses := []Loss{}
-	for _, l := range r.Losses {
+	for _, l := range ranges {
 		losses = append(losses, Loss{l.FirstOffset, l.EndOffset, l.Bytes, l.PreviousTimestamp, l.NextTimestamp})
 	}
 	return losses
@@ -181,16 +174,16 @@ func ExecuteSalvage(ctx context.Context, adm Client, plan *Salvage) (*Salvage, e
 }
 
 func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Salvage, error) {
-	r, err := sendRepair(ctx, adm, plan.Broker, protocol.AlterReplicaLogDirsRequestRepair{
-		Action: protocol.RepairSalvage, Topic: plan.Topic, Partition: plan.Partition, MaxLostOffsets: plan.LostOffsets,
-		ValidateOnly: validate, Force: plan.force,
-	})
-	if r == nil {
+	r := new(protocol.SalvageReplicaResponse)
+	err := sendRepair(ctx, adm, plan.Broker, &protocol.SalvageReplicaRequest{
+		Topic: plan.Topic, Partition: plan.Partition, MaxLostOffsets: plan.LostOffsets, DryRun: validate, Force: plan.force,
+	}, r)
+	if _, isRejection := errors.AsType[*kerr.Error](err); err != nil && !isRejection {
 		return nil, err
 	}
 	s := &Salvage{
 		Topic: plan.Topic, Partition: plan.Partition, Broker: plan.Broker, Corruption: r.Corruption,
-		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: decodeLosses(r), Recovered: !validate, Quarantined: r.QuarantinedDir,
+		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: decodeLosses(r.Losses), Recovered: !validate, Quarantined: r.QuarantinedDir,
 		UnknownTransactions: []UnknownTransaction{}, force: plan.force,
 	}
 	for _, t := range r.UnknownTransactions {
@@ -200,17 +193,11 @@ func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Sa
 	return s, err
 }
 
-func sendRepair(ctx context.Context, adm Client, broker int32, r protocol.AlterReplicaLogDirsRequestRepair,
-) (*protocol.AlterReplicaLogDirsResponseRepairResult, error) {
-	var resp protocol.AlterReplicaLogDirsResponse
-	req := &protocol.AlterReplicaLogDirsRequest{Repairs: []protocol.AlterReplicaLogDirsRequestRepair{r}}
-	err := sendExtended(ctx, withoutTimeout{adm.Wire.Broker(int(broker))}, req, &resp)
-	if err == nil && len(resp.RepairResults) != 1 {
-		err = ErrRepairUnsupported
+// sendRepair waits for as long as the broker's disk needs. After a rejection, resp has what the broker has found.
+func sendRepair(ctx context.Context, adm Client, broker int32, req, resp protocol.Message) error {
+	err := sendOperation(ctx, withoutTimeout{adm.Wire.Broker(int(broker))}, req, resp, ErrRepairUnsupported)
+	if _, isRejection := errors.AsType[*kerr.Error](err); err != nil && !isRejection {
+		return wrapBrokerError(broker, err)
 	}
-	if err != nil {
-		return nil, wrapBrokerError(broker, err)
-	}
-	result := &resp.RepairResults[0]
-	return result, CodeError(result.ErrorCode, result.ErrorMessage)
+	return err
 }

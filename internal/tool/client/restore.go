@@ -49,8 +49,8 @@ func (t RestoredTopic) IsChanged() bool {
 	return t.Result != RestoreSkipped && t.Result != RestoreUnchanged
 }
 
-// NewRestorePlan converts what ChangeBackup returns for protocol.BackupRestore or protocol.BackupCancel.
-func NewRestorePlan(r *protocol.UpdateFeaturesResponseBackupResult, isDryRun bool) *RestorePlan {
+// NewRestorePlan converts the response to a restore. That to a cancellation is like one that has only Topics.
+func NewRestorePlan(r *protocol.RestoreTopicsResponse, isDryRun bool) *RestorePlan {
 	plan := &RestorePlan{
 		BackupID: r.BackupId, Checkpoint: r.Checkpoint, TimeMs: r.TimeMs, Topics: []RestoredTopic{}, ACLs: r.AclCount, Quotas: r.QuotaCount,
 		Notes: r.Notes, Blockers: r.Blockers, CreatedACLs: r.Acls, RunningGroups: r.RunningGroups, StreamsApplications: r.StreamsApplications,

@@ -9,26 +9,23 @@ import (
 )
 
 // Tiers holds what the bucket has of each tiered partition, by topic and index.
-type Tiers map[string]map[int32]protocol.DescribeClusterResponseTieredPartition
+type Tiers map[string]map[int32]protocol.DescribeTiersResponsePartition
 
 // DescribeTiers returns the tiered partitions of the named topics, or of all topics, as far as the client may describe them.
 // Apache Kafka reports none. It does not need the bucket, and fails only if the request does.
 func DescribeTiers(ctx context.Context, adm Client, topics ...string) (Tiers, error) {
-	req := protocol.NewDescribeClusterRequest()
-	req.IncludeTiers = true
-	req.TierTopics = topics
-	var resp protocol.DescribeClusterResponse
-	if err := sendExtended(ctx, adm.AnyBroker(), req, &resp); err != nil {
+	var resp protocol.DescribeTiersResponse
+	if err := sendOperation(ctx, adm.AnyBroker(), &protocol.DescribeTiersRequest{Topics: topics}, &resp, nil); err != nil {
 		return nil, err
 	}
 	tiers := make(Tiers)
-	for _, t := range resp.Tiers {
-		tiers[t.Topic] = make(map[int32]protocol.DescribeClusterResponseTieredPartition)
+	for _, t := range resp.Topics {
+		tiers[t.Topic] = make(map[int32]protocol.DescribeTiersResponsePartition)
 		for _, p := range t.Partitions {
 			tiers[t.Topic][p.Partition] = p
 		}
 	}
-	return tiers, CodeError(resp.ErrorCode, resp.ErrorMessage)
+	return tiers, nil
 }
 
 // Size returns the bytes that the bucket has of a topic, estimated.

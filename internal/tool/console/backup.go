@@ -55,7 +55,7 @@ type deletedTopic struct {
 // listBackupContents makes the controller read the bucket, so the application does not poll it.
 func listBackupContents(_ context.Context, c *call) (*backupContents, error) {
 	const isDryRun = true
-	r, err := sendBackupRequest(c.attended, c, protocol.UpdateFeaturesRequestBackupChange{Action: protocol.BackupList}, isDryRun)
+	r, err := sendBackupRequest[*protocol.ListBackupResponse](c.attended, c, new(protocol.ListBackupRequest), isDryRun)
 	if err != nil {
 		return nil, err
 	}
@@ -72,27 +72,26 @@ func listBackupContents(_ context.Context, c *call) (*backupContents, error) {
 	return contents, nil
 }
 
-// sendBackupRequest is client.ChangeBackup on a connection of its own. The controller may wait for the bucket, and a broker responds
+// sendBackupRequest is client.SendBackupOperation on a connection of its own. The controller may wait for the bucket, and a broker responds
 // to the requests of a connection in order, so the session's connection would delay the user's other calls. For the same reason,
 // ctx may be call.attended here.
-func sendBackupRequest(ctx context.Context, c *call, change protocol.UpdateFeaturesRequestBackupChange, isDryRun bool,
-) (*protocol.UpdateFeaturesResponseBackupResult, error) {
+func sendBackupRequest[R protocol.Message](ctx context.Context, c *call, req protocol.Message, isDryRun bool) (none R, _ error) {
 	adm, err := c.session.connect(ctx)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	defer adm.Close()
-	result, err := client.ChangeBackup(ctx, adm, change, isDryRun)
+	result, err := client.SendBackupOperation[R](ctx, adm, req)
 	switch {
 	case errors.Is(err, client.ErrNoBackup):
-		return nil, invalidf("%v", err)
+		return none, invalidf("%v", err)
 	case err == nil, !errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return result, err
 	case isDryRun:
-		return nil, errors.New("the controller did not respond in time, perhaps because the " +
+		return none, errors.New("the controller did not respond in time, perhaps because the " +
 			"bucket is slow; use `jocko backup` on the command line, which waits longer")
 	}
-	return nil, errors.New("the controller did not respond in time, and may have begun the restore; repeating the restore is harmless")
+	return none, errors.New("the controller did not respond in time, and may have begun the restore; repeating the restore is harmless")
 }
 
 // restoreRequest has the flags of `jocko backup restore` that the console offers.
@@ -146,14 +145,14 @@ func sendRestore(ctx context.Context, c *call, in restoreRequest, isDryRun bool)
 	if in.All == (in.Topic != "") {
 		return nil, invalidf("select either one topic or all topics")
 	}
-	change := protocol.UpdateFeaturesRequestBackupChange{
-		Action: protocol.BackupRestore, BackupId: in.BackupID, Checkpoint: in.Checkpoint,
+	change := &protocol.RestoreTopicsRequest{
+		BackupId: in.BackupID, Checkpoint: in.Checkpoint, DryRun: isDryRun,
 		NewName: in.NewName, Replace: in.Replace, SkipExisting: in.SkipExisting,
 	}
 	if !in.All {
 		change.Topics = []string{in.Topic}
 	}
-	result, err := sendBackupRequest(ctx, c, change, isDryRun)
+	result, err := sendBackupRequest[*protocol.RestoreTopicsResponse](ctx, c, change, isDryRun)
 	if err != nil {
 		return nil, err
 	}

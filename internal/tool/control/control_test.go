@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/testing/fault"
@@ -102,7 +104,7 @@ func (f *fixture) connect(user string, opts ...kgo.Opt) *kgo.Client {
 		kgo.SeedBrokers(f.cluster.Addrs()...), kgo.Dialer(f.cluster.Dial),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.SASL(plain.Auth{User: user, Pass: user}.AsMechanism()),
 	}
-	cl, err := kgo.NewClient(append(defaults, opts...)...)
+	cl, err := kgo.NewClient(slices.Concat(envelope.Enable(), defaults, opts)...)
 	f.must(err)
 	f.t.Cleanup(cl.Close)
 	return cl

@@ -84,7 +84,7 @@ func TestAddTopicList(t *testing.T) {
 // connect returns a client of three new brokers.
 func connect(tb testing.TB) client.Client {
 	cluster := jockotest.StartCluster(tb, 3, jockotest.Authorizer("User:ANONYMOUS"))
-	adm, err := client.Open(tb.Context(), client.Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "test", Version: "1"})
+	adm, err := client.Open(tb.Context(), client.Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "jocko-test", Version: "1"})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/travisjeffery/jocko/internal/admin/envelope"
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
@@ -43,7 +44,7 @@ func connect(t *testing.T, b *jockotest.Broker, opts ...kgo.Opt) *patient {
 	if timing.IsVirtual() {
 		opts = append([]kgo.Opt{kgo.Dialer(b.Dial)}, opts...)
 	}
-	wire, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.MetadataMinAge(10*time.Millisecond),
+	wire, err := kgo.NewClient(append(append(envelope.Enable(), opts...), kgo.SeedBrokers(b.Addr()), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	p := &patient{T: t, adm: client.Wrap(wire)}
 	p.must(err)

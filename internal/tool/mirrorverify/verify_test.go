@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 }
 
 func connect(t *testing.T, addr string, opts ...kgo.Opt) client.Client {
-	o := client.Options{Seeds: []string{addr}, Timeout: 10 * time.Second, Name: "test", Version: "1"}
+	o := client.Options{Seeds: []string{addr}, Timeout: 10 * time.Second, Name: "jocko-test", Version: "1"}
 	adm, err := client.Open(t.Context(), o, opts...)
 	must(t, err)
 	t.Cleanup(adm.Close)

@@ -29,7 +29,7 @@ func startTopic(t *testing.T, partitions int32, opts ...kgo.Opt) client.Client {
 	t.Helper()
 	opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
 	adm, err := client.Open(t.Context(), client.Options{
-		Seeds: []string{jockotest.Start(t).Addr()}, Timeout: time.Minute, Name: "test", Version: "1",
+		Seeds: []string{jockotest.Start(t).Addr()}, Timeout: time.Minute, Name: "jocko-test", Version: "1",
 	}, opts...)
 	if err != nil {
 		t.Fatal(err)

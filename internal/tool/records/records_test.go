@@ -18,7 +18,7 @@ import (
 // newConnect returns a Connect for a broker.
 func newConnect(addr string, common ...kgo.Opt) Connect {
 	return func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
-		o := client.Options{Seeds: []string{addr}, Timeout: 10 * time.Second, Name: "test", Version: "1"}
+		o := client.Options{Seeds: []string{addr}, Timeout: 10 * time.Second, Name: "jocko-test", Version: "1"}
 		c, err := client.Open(ctx, o, slices.Concat(common, opts)...)
 		return c.Wire, err
 	}
