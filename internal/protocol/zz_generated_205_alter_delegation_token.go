@@ -18,7 +18,7 @@ type AlterDelegationTokenRequest struct {
 	Owner         string   // v0+
 	Renewers      []string // v0+
 	MaxLifetimeMs int64    // v0+
-	// The names of the owner's groups. It is sent only if every node supports jocko.version 4.
+	// The names of the owner's groups.
 	Groups []string // v0+, tag 0
 	// The requester logged in with a SCRAM credential, so the token is created only if that user still exists.
 	RequesterIsScramUser bool // v0+, tag 1

@@ -12,7 +12,7 @@ type DelegationTokenRecord struct {
 	MaxTimestamp        int64    // v0+
 	ExpirationTimestamp int64    // v0+
 	TokenId             string   // v0+
-	// The names of the groups that the owner had when it created the token. Needs jocko.version 4.
+	// The names of the groups that the owner had when it created the token.
 	Groups []string // v0+, tag 10000, Jocko extension
 }
 

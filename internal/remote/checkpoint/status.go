@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/timing"
-	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
@@ -47,9 +46,6 @@ func (c *Checkpointer) Describe(img *metadata.Image) Status {
 	r := img.Backup()
 	if r == nil { // No controller has begun the backup, so its age counts from the start of this node.
 		r = &protocol.BackupRecord{OldestMs: c.opts.Now().Add(-uptime).UnixMilli()}
-		if err := controller.RequireBackupRecords(img); err != nil {
-			r.Problem = protocol.Detail(err)
-		}
 	}
 
 	age := max(c.opts.Now().Sub(time.UnixMilli(r.OldestMs)), 0)

@@ -3,12 +3,10 @@ package upload
 import (
 	"fmt"
 
-	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
-	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/failure"
 	"github.com/travisjeffery/jocko/internal/remote/remotelog"
@@ -28,12 +26,9 @@ func (u *Uploader) UploadedBytes() int64 { return u.objects.uploadedBytes.Load()
 func (u *Uploader) ListUploadProblems() []string {
 	img := u.opts.Store.Image()
 	problems := health.Findings{}
-	switch levelErr := controller.RequireTierRecords(img); {
-	case !config.RemoteStorageEnable.In(config.Inherited{Broker: u.opts.Config(img)}): // The default does not tier any topic.
-	case u.opts.Buckets.URL() == "":
+	tiersByDefault := config.RemoteStorageEnable.In(config.Inherited{Broker: u.opts.Config(img)})
+	if tiersByDefault && u.opts.Buckets.URL() == "" {
 		problems.Add("log.remote.storage.enable", "this config has no effect without "+config.RemoteStorageURL.Name)
-	case levelErr != nil:
-		problems.Add("log.remote.storage.enable", protocol.Detail(levelErr))
 	}
 	u.repairer.addProblems(problems)
 	u.mu.Lock()
