@@ -50,15 +50,12 @@ func restartPartitionsRow(n int, goals ...goal) *workload {
 		name: "restart-partitions-" + itoa(n), title: "clean restart of one node with records in " + itoa(n) + " partitions",
 		placement: free, ownBrokers: true, goals: goals,
 		run: func(ctx context.Context, e *env) (values, error) {
-			b, err := startDedicated(ctx, e)
+			s, err := startWithPartitions(ctx, e, n)
 			if err != nil {
 				return nil, err
 			}
+			b := s.broker
 			defer b.Kill()
-			s := &partitionScale{broker: b, values: values{}}
-			if s.topics, err = createTopics(ctx, b.Addr, e.scaled(n), scaleTopicSize); err != nil {
-				return nil, err
-			}
 			if err := s.writeAll(ctx, acksOfLeader); err != nil {
 				return nil, err
 			}
@@ -84,15 +81,12 @@ func crashPartitionsRow(n int) *workload {
 		name: "restart-unclean-" + itoa(n), title: "restart of one node after kill -9, with small writes to " + itoa(n) + " partitions",
 		placement: free, ownBrokers: true, goals: []goal{lower("restart s", 0.5, 0.15)},
 		run: func(ctx context.Context, e *env) (values, error) {
-			b, err := startDedicated(ctx, e)
+			s, err := startWithPartitions(ctx, e, n)
 			if err != nil {
 				return nil, err
 			}
+			b := s.broker
 			defer b.Kill()
-			s := &partitionScale{broker: b, values: values{}}
-			if s.topics, err = createTopics(ctx, b.Addr, e.scaled(n), scaleTopicSize); err != nil {
-				return nil, err
-			}
 			for range crashRounds {
 				if err := s.writeAll(ctx, acksOfAll); err != nil {
 					return nil, err
@@ -107,6 +101,20 @@ func crashPartitionsRow(n int) *workload {
 			return s.values, err
 		},
 	}
+}
+
+// startWithPartitions starts a broker and creates n partitions on it. Unless it fails, the caller must kill the broker.
+func startWithPartitions(ctx context.Context, e *env, n int) (*partitionScale, error) {
+	b, err := startDedicated(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := createTopics(ctx, b.Addr, e.scaled(n), scaleTopicSize)
+	if err != nil {
+		b.Kill()
+		return nil, err
+	}
+	return &partitionScale{broker: b, topics: topics, values: values{}}, nil
 }
 
 // partitionScale is one run of a workload with many partitions on one node.
