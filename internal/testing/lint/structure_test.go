@@ -41,6 +41,26 @@ func TestEveryPackageHasAComment(t *testing.T) {
 	}
 }
 
+// The tree in ARCHITECTURE.md has a row for each folder of internal, which names the folder's packages.
+func TestArchitectureFollowsTheTree(t *testing.T) {
+	enterRoot(t)
+	page, err := os.ReadFile("ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for dir := range packages(t) {
+		names := strings.Split(dir, "/")
+		if names[0] != "internal" || isGenerator(dir) {
+			continue
+		}
+		_, row, found := strings.Cut(string(page), "\n| `"+names[1]+"` |")
+		row, _, _ = strings.Cut(row, "\n")
+		if !found || len(names) > 2 && !strings.Contains(row, "`"+names[2]+"`") {
+			t.Errorf("ARCHITECTURE.md does not place %s in the tree", dir)
+		}
+	}
+}
+
 func TestNoVagueNames(t *testing.T) {
 	enterRoot(t)
 	for dir := range packages(t) {
