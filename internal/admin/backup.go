@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 )
 
-// describeBackup names the topics that are being restored without checking their ACLs.
+// describeBackup names the topics that are being restored without checking their ACLs, as the health report does.
 func (s *Service) describeBackup(ctx context.Context, _ Request, m *protocol.DescribeBackupRequest,
 ) (*protocol.DescribeBackupResponse, error) {
 	return new(s.DescribeBackup(ctx, m.Topics)), nil

@@ -7,8 +7,13 @@
 //
 // To add an operation:
 //
-//  1. Declare its request and its response in a file internal/protocol/schema/admin_*.txt, and run make gen.
-//  2. Write its handler here and, if it changes something, the function that logs the change.
-//  3. Add its row to Operations, and its permissions to TestAdminOperationPermissions in package broker.
-//  4. Send it with sendOperation in package tool/client.
+//  1. Declare its request and its response in internal/protocol/schema/admin_SUBJECT.txt, with the next key of that file. Each
+//     subject has a block of keys from 300. Run go generate ./internal/protocol.
+//  2. Write its handler here and, if it changes something, the function that logs the change. Package node fills in the Service
+//     with what the handlers need.
+//  3. If the active controller must decide, the handler calls forward, as in backup.go. Register the deciding function with
+//     controller.Controller.HandleOperations, as node/backup.go does for remote/operations.go.
+//  4. Add its row to Operations, and its case to listPermissionCases in broker/admin_test.go. Run make gen.
+//  5. In package tool/client, send it with sendOperation, or with sendToController if it waits for the controller. Add its
+//     command to cmd/jocko.
 package admin

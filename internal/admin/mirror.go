@@ -7,7 +7,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The active controller manages the mirrors, and each operation reaches it as a ManageMirrorRequest.
+// The active controller manages the mirrors, and each operation reaches it as a ManageMirrorRequest. Nodes of 1.0.0
+// understand that request too. A new subject should use forward instead.
 
 func newMirrorRequest(action int8, name string, isDryRun bool) *protocol.ManageMirrorRequest {
 	m := protocol.NewManageMirrorRequest()

@@ -5,6 +5,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/security/quota"
 )
 
+//go:generate go test -vet=off -run TestDocs -rewrite-docs
+
 // table returns the supported APIs in key order. A row declares an API's handler, permissions, size limits and
 // auditing, followed by any options; see api_row.go. Its key and versions are those of the handler's request in the
 // schema. ApiVersions, the request metrics and the API reference are derived from the table. Jocko's own operations are in

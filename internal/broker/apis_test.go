@@ -115,7 +115,7 @@ func TestDocs(t *testing.T) {
 	}
 	got, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(got, b.Bytes()) {
-		t.Errorf("docs/reference/apis.md is not current (%v): go test ./internal/broker -run TestDocs -rewrite-docs", err)
+		t.Errorf("docs/reference/apis.md is not current (%v): run make gen", err)
 	}
 }
 

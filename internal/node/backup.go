@@ -21,7 +21,7 @@ func (n *Node) newRemoteStorage(remoteLog *remotelog.Reader) *remote.Storage {
 		CreateOffsetsTopic: func(ctx context.Context) error { return n.broker.CreateOffsetsTopic(ctx) },
 	})
 	s.Register(n.transport)
-	n.controller.ServeBackup = s.Serve
+	n.controller.HandleOperations(s.Serve, remote.Operations...)
 	n.controller.BeforeDeletion = s.BeforeDeletion
 	n.metrics.Collect(s.Collect)
 	return s

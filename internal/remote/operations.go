@@ -10,8 +10,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
 )
 
-// Serve serves an admin operation on the active controller. The broker that forwards it has authorized it, and retries
-// NOT_CONTROLLER. After an error, the response is nil or says what has been done nonetheless.
+// Operations lists the admin operations that Storage.Serve serves.
+var Operations = []protocol.Key{
+	protocol.CheckpointBackup, protocol.ResetBackup, protocol.ExpireBackup, protocol.RestoreTopics, protocol.CancelRestore,
+	protocol.ListBackup, protocol.AcceptTierLoss,
+}
+
+// Serve is the controller.OperationHandler of Operations.
 func (s *Storage) Serve(ctx context.Context, request protocol.Message) (protocol.Message, error) {
 	response, err := s.dispatch(ctx, request)
 	_, hasCode := errors.AsType[protocol.Error](err)
@@ -46,7 +51,7 @@ func (s *Storage) dispatch(ctx context.Context, request protocol.Message) (proto
 	case *protocol.AcceptTierLossRequest:
 		return asMessage(s.uploader.AcceptLoss(ctx, m.Topics, m.DryRun))
 	}
-	return nil, fmt.Errorf("the controller does not serve %v", request.Key())
+	panic("BUG: no case for " + request.Key().String())
 }
 
 // asMessage keeps a nil response from becoming a Message that is not nil.

@@ -45,7 +45,7 @@ func TestToolsDuringUpgrade(t *testing.T) {
 	for _, command := range []string{
 		"cluster health", "broker safe-to-stop 1", "broker maintenance 1", "cluster moves", "cluster rebalance --yes",
 		"mirror list", "mirror pause m", "backup status", "backup checkpoint", "backup restore --topic t --as u",
-		"schema list", "produce typed " + files.record, "partition recover t 0 --broker 1 --yes",
+		"schema list", "produce typed --value-format schema " + files.record, "partition recover t 0 --broker 1 --yes",
 	} {
 		previous.expectUpgradeError(strings.Fields(command)...)
 	}

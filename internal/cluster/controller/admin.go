@@ -50,6 +50,20 @@ func (c *Client) Balance(ctx context.Context, operation protocol.Message, timeou
 	return *balance.StatusField(response), nil
 }
 
+// An OperationHandler serves an admin operation on the active controller. The broker that forwards it has authorized it, and
+// retries NOT_CONTROLLER. After any other error, the response is nil or says what has been done nonetheless.
+type OperationHandler func(ctx context.Context, request protocol.Message) (protocol.Message, error)
+
+// HandleOperations registers the handler of some admin operations. It must be called before the first request.
+func (c *Controller) HandleOperations(handle OperationHandler, keys ...protocol.Key) {
+	if c.operations == nil {
+		c.operations = make(map[protocol.Key]OperationHandler)
+	}
+	for _, key := range keys {
+		c.operations[key] = handle
+	}
+}
+
 // handleAdmin returns an error only if the forwarding broker should see it, and may retry. The answer has the client's error.
 func (c *Controller) handleAdmin(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
@@ -70,7 +84,11 @@ func (c *Controller) handleAdmin(ctx context.Context, _ metadata.BrokerID, reque
 		*balance.StatusField(response) = status.Encode()
 		return protocol.NewAdminAnswer(response, version, nil), nil
 	}
-	response, rejection := c.ServeBackup(context.WithValue(ctx, operationVersionKey{}, version), operation)
+	handle := c.operations[operation.Key()]
+	if handle == nil {
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, "The controller does not serve "+operation.Key().String()+".")
+	}
+	response, rejection := handle(context.WithValue(ctx, operationVersionKey{}, version), operation)
 	if errors.Is(rejection, protocol.ErrNotController) {
 		return nil, protocol.ErrNotController
 	}
@@ -79,7 +97,7 @@ func (c *Controller) handleAdmin(ctx context.Context, _ metadata.BrokerID, reque
 
 type operationVersionKey struct{}
 
-// WithOperationResponse is rpc.WithResponse for the context of Options.ServeBackup. respond returns the operation's response.
+// WithOperationResponse is rpc.WithResponse for the context of an OperationHandler. respond returns the operation's response.
 func WithOperationResponse(ctx context.Context, respond rpc.ResponseFunc) context.Context {
 	version, _ := ctx.Value(operationVersionKey{}).(int16)
 	return rpc.WithResponse(ctx, func(img *metadata.Image) protocol.Message { return protocol.NewAdminAnswer(respond(img), version, nil) })

@@ -100,9 +100,6 @@ type Options struct {
 type Controller struct {
 	Options
 
-	// ServeBackup serves the admin operations of the backup, and rejects all others. It must be set before the first request. The
-	// sender retries NOT_CONTROLLER. With any other error, the response may be nil.
-	ServeBackup func(context.Context, protocol.Message) (protocol.Message, error)
 	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and may return
 	// after its context has ended. It returns the topics whose backup may lack records, or have a transaction in part.
 	BeforeDeletion func(context.Context, []metadata.TopicID) (unsaved []metadata.TopicID)
@@ -116,6 +113,8 @@ type Controller struct {
 	active  *activeController // nil unless this node is the leader
 	changed chan struct{}     // closed when active changes
 	stopped bool              // Run has returned
+
+	operations map[protocol.Key]OperationHandler // see HandleOperations
 }
 
 // New returns a Controller. It processes nothing until Run is called.

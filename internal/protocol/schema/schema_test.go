@@ -9,11 +9,11 @@ func TestLoad(t *testing.T) {
 	}
 	keys := 0
 	for _, m := range ms {
-		if m.Kind == Request {
+		if m.Kind == Request && m.Key < FirstOperationKey { // package broker checks that each operation has a row
 			keys++
 		}
 	}
-	if keys != 134 {
-		t.Errorf("%d requests, want Kafka's 79 for the broker listener, 28 for inter-node RPC, and Admin with its 26 operations", keys)
+	if keys != 108 {
+		t.Errorf("%d APIs, want the 79 keys of the broker listener, 28 for inter-node RPC, and Admin", keys)
 	}
 }
