@@ -30,7 +30,7 @@ All moves share the rate limit reassignment.throttled.rate. A change takes effec
 				if err := client.CheckController(ctx, adm); errors.Is(err, client.ErrNoController) {
 					return nil, &unknownError{fmt.Errorf("only the controller knows the moves: %w", err)}
 				}
-				return client.SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+				return client.SendBalancing(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 			}
 			return query(cmd, &conn, format, describe, func(out io.Writer, status *balance.Status) error {
 				status.Losses = nil // already accepted

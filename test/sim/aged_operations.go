@@ -50,7 +50,7 @@ func (i intents) mayBeDecommissioned(m *Machine) bool {
 func (h *aged) send(action balance.Action, op balance.Operation) (accepted, rejected bool) {
 	op.Action = action
 	err := h.run(fmt.Sprintf("%+v", op), func(ctx context.Context, adm client.Client) error {
-		_, err := client.SendOperation(ctx, adm, op)
+		_, err := client.SendBalancing(ctx, adm, op)
 		return err
 	})
 	code, isCode := errors.AsType[*kerr.Error](err)
@@ -210,7 +210,7 @@ func (h *aged) endMaintenance() {
 	for _, m := range h.members {
 		if _, requested := h.maintained[m]; requested {
 			h.mustRun("the maintenance has ended", func(ctx context.Context, adm client.Client) error {
-				_, err := client.SendOperation(ctx, adm, balance.Operation{
+				_, err := client.SendBalancing(ctx, adm, balance.Operation{
 					Kind: balance.Maintenance, Action: balance.Cancel, Broker: int32(m.Number),
 				})
 				return err
@@ -270,7 +270,7 @@ func (h *aged) checkOperations() {
 	for ; ; time.Sleep(3 * time.Second) {
 		var status *balance.Status
 		h.mustRun("the operations are described", func(ctx context.Context, adm client.Client) (err error) {
-			status, err = client.SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+			status, err = client.SendBalancing(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 			return err
 		})
 		partitions := h.listPartitions()

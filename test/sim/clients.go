@@ -242,7 +242,7 @@ func (c *Cluster) command(f func(context.Context, client.Client) error) error {
 func (c *Cluster) tryOperation(action balance.Action, op balance.Operation) (s *balance.Status, err error) {
 	op.Action = action
 	err = c.command(func(ctx context.Context, adm client.Client) (err error) {
-		s, err = client.SendOperation(ctx, adm, op)
+		s, err = client.SendBalancing(ctx, adm, op)
 		return err
 	})
 	return s, err

@@ -91,7 +91,7 @@ const balancerTimeout = 3 * time.Second
 func describeBalancer(ctx context.Context, adm Client) *balance.Status {
 	ctx, cancel := context.WithTimeout(ctx, balancerTimeout)
 	defer cancel()
-	status, err := SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+	status, err := SendBalancing(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 	if err != nil {
 		return nil
 	}

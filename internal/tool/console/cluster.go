@@ -55,7 +55,7 @@ func listReassignments(ctx context.Context, c *call) (*balance.Status, error) {
 	if err := client.CheckController(ctx, c.adm); err != nil { // the request would hold a slot until it times out
 		return nil, err
 	}
-	status, err := client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+	status, err := client.SendBalancing(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 	if !errors.Is(err, client.ErrNoBalancer) {
 		return status, err
 	}

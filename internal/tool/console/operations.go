@@ -58,7 +58,7 @@ func sendOperation(ctx context.Context, adm client.Client, in *operationRequest,
 	default:
 		return nil, invalidf("unknown operation %q", in.Kind)
 	}
-	status, err := client.SendOperation(ctx, adm, op)
+	status, err := client.SendBalancing(ctx, adm, op)
 	if errors.Is(err, client.ErrNoBalancer) {
 		return nil, invalidf("%v", err)
 	}

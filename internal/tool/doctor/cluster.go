@@ -164,7 +164,7 @@ func (c *cluster) shareRequests(ctx context.Context) {
 	})
 	c.balancer = shareResult(func() (status *balance.Status) {
 		if c.controller >= 0 {
-			status, _ = client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+			status, _ = client.SendBalancing(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 		}
 		return cmp.Or(status, new(balance.Status))
 	})

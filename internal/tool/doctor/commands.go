@@ -68,7 +68,7 @@ func (c *cluster) planOperation(ctx context.Context, op balance.Operation) (*bal
 	}
 	op.Action = balance.Start
 	op.DryRun = true
-	plan, err := client.SendOperation(ctx, c.adm, op)
+	plan, err := client.SendBalancing(ctx, c.adm, op)
 	if err != nil {
 		return nil, err
 	}

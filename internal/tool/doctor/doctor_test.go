@@ -465,7 +465,7 @@ func TestClusterLayout(t *testing.T) {
 		p.expect("")
 
 		maintenance := balance.Operation{Kind: balance.Maintenance, Action: balance.Start, Broker: 3}
-		_, err = client.SendOperation(t.Context(), p.adm, maintenance)
+		_, err = client.SendBalancing(t.Context(), p.adm, maintenance)
 		p.must(err)
 		p.await("no leaders on broker 3", func(*doctor.Report) bool {
 			all, err := client.ListPartitions(t.Context(), p.adm)
@@ -482,7 +482,7 @@ func TestClusterLayout(t *testing.T) {
 		alter(kadm.DeleteConfig)
 
 		maintenance.Action = balance.Cancel
-		_, err = client.SendOperation(t.Context(), p.adm, maintenance)
+		_, err = client.SendBalancing(t.Context(), p.adm, maintenance)
 		p.must(err)
 		p.createTopic("single", onBroker1)
 		p.expect("single-replica", "jocko topic alter single --replication-factor 3")

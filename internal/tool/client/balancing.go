@@ -18,9 +18,9 @@ import (
 // ErrNoBalancer means that the cluster is not Jocko.
 var ErrNoBalancer = errors.New("the cluster has no balancer, because it is Apache Kafka")
 
-// SendOperation sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
+// SendBalancing sends an operation of the balancer to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
 // which it then performs with Kafka's requests.
-func SendOperation(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
+func SendBalancing(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
 	timeout := 30 * time.Second
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(time.Until(deadline), math.MaxInt32*time.Millisecond)

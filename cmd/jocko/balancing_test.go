@@ -50,7 +50,7 @@ func TestOperationsAreAuthorized(t *testing.T) {
 		{reader, cancel, kerr.ClusterAuthorizationFailed},
 		{stranger, dryRun, kerr.ClusterAuthorizationFailed},
 	} {
-		if _, err := client.SendOperation(t.Context(), test.user, test.op); !errors.Is(err, test.want) {
+		if _, err := client.SendBalancing(t.Context(), test.user, test.op); !errors.Is(err, test.want) {
 			t.Errorf("case %d: got %v, want %v", i, err, test.want)
 		}
 	}

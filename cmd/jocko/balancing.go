@@ -101,7 +101,7 @@ func (o *operation) run(cmd *cobra.Command, subject, done string) error {
 func (o *operation) describeShorterRetention(ctx context.Context, adm client.Client, w io.Writer, inScript bool) (string, error) {
 	preview := o.Operation
 	preview.Action, preview.DryRun = balance.Start, true
-	plan, err := client.SendOperation(ctx, adm, preview)
+	plan, err := client.SendBalancing(ctx, adm, preview)
 	if err != nil || inScript && len(plan.Losses) == 0 {
 		return "", err
 	}
@@ -126,7 +126,7 @@ func (o *operation) perform(cmd *cobra.Command) (status *balance.Status, err err
 	defer wire.Close()
 	send := func(op balance.Operation) (s *balance.Status, err error) {
 		err = o.conn.call(cmd.Context(), wire, func(ctx context.Context, adm client.Client) error {
-			s, err = client.SendOperation(ctx, adm, op)
+			s, err = client.SendBalancing(ctx, adm, op)
 			return err
 		})
 		return s, err
