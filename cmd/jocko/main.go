@@ -1,7 +1,9 @@
 // Command jocko is a Kafka-compatible broker and its command-line tools in one binary.
 //
-// Each subcommand has its own file and a constructor listed in newRoot. The tools use only the Kafka protocol, so
-// they work against any Kafka cluster given in --bootstrap. A command takes its streams from cobra (InOrStdin,
+// A subcommand's constructor is listed in that of its parent, up to newRoot. The tools work against any Kafka cluster given in
+// --bootstrap, except for those that send one of Jocko's own admin operations.
+//
+// A command takes its streams from cobra (InOrStdin,
 // OutOrStdout, ErrOrStderr) and its lifetime from the context. Results go to stdout and diagnostics to stderr. The
 // exit code is 0 on success, 1 on failure, 2 for a usage error and 3 for a result that is incomplete or unknown.
 package main

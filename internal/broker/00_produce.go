@@ -20,8 +20,9 @@ import (
 //
 //   - Appends each partition's batch on its leader. Partitions fail independently.
 //   - acks=0 has no response, so an error closes the connection. acks=1 responds after the append, and acks=-1 when
-//     the high watermark passes the batch or timeout.ms expires. With flush.messages=1, acks=1 waits
-//     for the local flush. Without the controller's lease, it waits for the followers (decision 0027).
+//     the high watermark passes the batch or timeout.ms expires. Without write caching, the batch is then on the
+//     disks of the in-sync replicas. With flush.messages=1, acks=1 waits for the local flush.
+//     Without the controller's lease, it waits for the followers (decision 0027).
 //   - A batch from an idempotent producer is checked against that producer's last five. A duplicate returns its
 //     original offsets, and a sequence gap is rejected. A producer without state may start at any sequence, but not
 //     above that of a batch that it has yet to retry; see rejectedBatches.

@@ -1,6 +1,7 @@
 // Package broker serves the Kafka protocol. It has the table of supported APIs and one file per API. A handler
 // translates between the wire format and the packages below, and checks the permissions that its table entry
-// declares. Jocko's own operations are in package admin.
+// declares. request.go dispatches each request, apis.go is the table, and authentication.go has the states of a SASL
+// login. Jocko's own operations are in package admin.
 //
 // Two invariants hold. A request sees a single metadata image: the latest when it started. It moves on to a
 // later one only after a wait, for the ACLs or for a topic that it created. All state that outlives a request is in

@@ -5,6 +5,9 @@
 // record is acknowledged as committed, or exposed to consumers, only below the high watermark of the epoch in which
 // it was appended, and that the high watermark never decreases under one leader.
 //
+// A write with acks=all enters in append.go and waits in commit.go, until lead.go advances the high watermark past it. Unless the
+// topic has write caching, a replica counts toward the high watermark only what it has flushed.
+//
 // A partition has one role at a time. The metadata determines the target role, a worker for the partition's log
 // directory reconciles it (see queue), and only setRoleLocked changes it:
 //

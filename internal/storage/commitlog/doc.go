@@ -9,6 +9,10 @@
 // including indexes, so recovery after an unclean shutdown scans only the rest. Every file is validated before use.
 // An invalid file is rebuilt from the batches if possible.
 //
+// Corruption. Recovery, reads (checked.go) and the background scan (scrub.go) find it, and corruption.go records it. A hole is a
+// range of offsets without valid batches. A repair (repair.go) fills it with batches that package partition/repair fetches from
+// other brokers, and a salvage (salvage.go) gives it up.
+//
 // Errors. A storage error wraps KAFKA_STORAGE_ERROR. It means that the log was deleted, that its log directory is
 // offline, or that a file operation failed. A failed file operation takes the whole log directory offline, because its
 // state on disk is then unknown. The exceptions are a full disk, a lack of file descriptors, and a file that a read
