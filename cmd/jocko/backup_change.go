@@ -268,7 +268,8 @@ records.`,
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			accept := func(dryRun bool) (acceptedLoss, error) {
-				r, err := changeBackup[*protocol.AcceptTierLossResponse](cmd, &conn, &protocol.AcceptTierLossRequest{Topics: topics, DryRun: dryRun})
+				req := &protocol.AcceptTierLossRequest{Topics: topics, DryRun: dryRun}
+				r, err := changeBackup[*protocol.AcceptTierLossResponse](cmd, &conn, req)
 				if err != nil {
 					return acceptedLoss{}, err
 				}

@@ -3,9 +3,9 @@
 // A subcommand's constructor is listed in that of its parent, up to newRoot. The tools work against any Kafka cluster given in
 // --bootstrap, except for those that send one of Jocko's own admin operations.
 //
-// A command takes its streams from cobra (InOrStdin,
-// OutOrStdout, ErrOrStderr) and its lifetime from the context. Results go to stdout and diagnostics to stderr. The
-// exit code is 0 on success, 1 on failure, 2 for a usage error and 3 for a result that is incomplete or unknown.
+// A command takes its streams from cobra (InOrStdin, OutOrStdout, ErrOrStderr) and its lifetime from the context. Results go to
+// stdout and diagnostics to stderr. The exit code is 0 on success, 1 on failure, 2 for a usage error and 3 for a result that is
+// incomplete or unknown.
 package main
 
 import (

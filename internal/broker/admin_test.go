@@ -138,7 +138,9 @@ func TestUnknownOperationsAreRejected(t *testing.T) {
 		newerVersion := protocol.NewAdminEnvelope(new(protocol.DescribeHealthRequest), 0)
 		newerVersion.OperationVersion++
 		for _, request := range []*protocol.AdminRequest{
-			{Operation: 9999}, {Operation: -1}, newerVersion,
+			{Operation: 9999},
+			{Operation: -1},
+			newerVersion,
 			protocol.NewAdminEnvelope(new(protocol.MetadataRequest), 0),
 			protocol.NewAdminEnvelope(&protocol.CallSchemaRegistryRequest{IsTrusted: true}, 0),
 			protocol.NewAdminEnvelope(newerVersion, 0),

@@ -90,8 +90,8 @@ func (p *page) writeJSONFields(fields []fieldPath) {
 }
 
 func (p *page) writeOperations(messages []*schema.Message) {
-	p.beginSection("Admin operations", "Jocko's tools send each of these in the envelope `Admin`. The [API reference](apis.md#admin-operations) "+
-		"has their permissions.", "Key", "Operation", "Versions", "Description")
+	p.beginSection("Admin operations", "Jocko's tools send each of these in the envelope `Admin`. "+
+		"The [API reference](apis.md#admin-operations) has their permissions.", "Key", "Operation", "Versions", "Description")
 	for _, m := range messages {
 		if m.Kind == schema.Request && m.Key >= schema.FirstOperationKey {
 			p.writeRow(m.Key, linkSchema(apiName(m), m), m.Versions, p.describe(m.Name, m.Doc))

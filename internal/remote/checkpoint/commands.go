@@ -28,7 +28,8 @@ func (c *Checkpointer) Reset(ctx context.Context, isDryRun bool) (*protocol.Rese
 		return describe(c.opts.Store.Image()), nil
 	}
 	completing := controller.WithOperationResponse(ctx, func(img *metadata.Image) protocol.Message {
-		return describe(img, "the controller changed before it wrote the first checkpoint; the new controller writes it, so do not repeat the reset")
+		return describe(img,
+			"the controller changed before it wrote the first checkpoint; the new controller writes it, so do not repeat the reset")
 	})
 	if err := c.opts.Controller.UpdateBackup(completing, c.decideNewBackup); err != nil {
 		return nil, err
