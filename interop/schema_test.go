@@ -66,6 +66,9 @@ func TestSchemas(t *testing.T) {
 		if m.Kind == schema.Metadata || protocol.Key(m.Key).IsInternal() && (m.Kind == schema.Request || m.Kind == schema.Response) {
 			continue // Jocko's internal records and requests
 		}
+		if strings.HasPrefix(m.File, "admin_") {
+			continue // the structs that Jocko's admin operations share
+		}
 		if strings.HasPrefix(m.Name, "ShareGroupLastEpoch") {
 			continue // Jocko's own record type in __consumer_offsets (decision 0051)
 		}
