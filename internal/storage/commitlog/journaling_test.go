@@ -299,6 +299,7 @@ func TestFlushInPlaceWithoutJournal(t *testing.T) {
 				f := startJournaling(t, journalOptions(1<<30, "/a"))
 				prepare(f)
 				f.write(f.create("t"), 'b', 3)
+				time.Sleep(100 * time.Millisecond) // The journal's removal backs off if it meets a flush in place; see syncJournaled.
 				entries, err := f.mem.ReadDir("/a")
 				if err != nil || slices.ContainsFunc(entries, func(e vfs.DirEntry) bool { return strings.Contains(e.Name, "journal") }) {
 					t.Errorf("got the files %v and the error %v, want no journal", entries, err)
