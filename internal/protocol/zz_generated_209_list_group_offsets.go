@@ -11,6 +11,8 @@ type ListGroupOffsetsRequest struct {
 	// Topics that are about to be deleted. For CloseMs, the coordinators reject the offsets that transactions commit in them.
 	ClosedTopics []UUID // v0+, tag 1
 	CloseMs      int32  // v0+, tag 2
+	// Requests SharePartitions.
+	IncludeShareState bool // v0+, tag 3
 }
 
 // Default sets every field to Kafka's default.
@@ -54,6 +56,9 @@ func (m *ListGroupOffsetsRequest) encode(e *Encoder, _ int16) {
 	if m.CloseMs != 0 {
 		tags++
 	}
+	if m.IncludeShareState {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.IncludeDetails {
 		at := e.beginTag(0)
@@ -71,12 +76,18 @@ func (m *ListGroupOffsetsRequest) encode(e *Encoder, _ int16) {
 		e.Int32(m.CloseMs)
 		e.endTag(at)
 	}
+	if m.IncludeShareState {
+		at := e.beginTag(3)
+		e.Bool(m.IncludeShareState)
+		e.endTag(at)
+	}
 }
 
 func (m *ListGroupOffsetsRequest) decode(d *Decoder, _ int16) {
 	m.IncludeDetails = false
 	m.ClosedTopics = m.ClosedTopics[:0]
 	m.CloseMs = 0
+	m.IncludeShareState = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -86,6 +97,8 @@ func (m *ListGroupOffsetsRequest) decode(d *Decoder, _ int16) {
 			m.ClosedTopics = d.uuids(m.ClosedTopics, d.arrayLen(true, false, 16))
 		case tag == 2:
 			m.CloseMs = d.Int32()
+		case tag == 3:
+			m.IncludeShareState = d.Bool()
 		default:
 			d.skipRest()
 		}
@@ -175,6 +188,8 @@ type ListGroupOffsetsResponseGroup struct {
 	Offsets []ListGroupOffsetsResponseOffset // v0+
 	// Those of ClosedTopics in which an open transaction has an offset of the group.
 	PendingTopics []UUID // v0+, tag 0
+	// The partitions for which a share group has state.
+	SharePartitions []ListGroupOffsetsResponseSharePartition // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -193,11 +208,22 @@ func (m *ListGroupOffsetsResponseGroup) encode(e *Encoder, version int16) {
 	if len(m.PendingTopics) > 0 {
 		tags++
 	}
+	if len(m.SharePartitions) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.PendingTopics) > 0 {
 		at := e.beginTag(0)
 		e.arrayLen(true, len(m.PendingTopics), false)
 		e.uuids(m.PendingTopics)
+		e.endTag(at)
+	}
+	if len(m.SharePartitions) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.SharePartitions), false)
+		for i := range m.SharePartitions {
+			m.SharePartitions[i].encode(e, version)
+		}
 		e.endTag(at)
 	}
 }
@@ -207,11 +233,14 @@ func (m *ListGroupOffsetsResponseGroup) decode(d *Decoder, version int16) {
 	m.Members = d.Int32()
 	m.Offsets = decodeStructs(d, m.Offsets, d.arrayLen(true, false, 14), version)
 	m.PendingTopics = m.PendingTopics[:0]
+	m.SharePartitions = m.SharePartitions[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.PendingTopics = d.uuids(m.PendingTopics, d.arrayLen(true, false, 16))
+		case tag == 1:
+			m.SharePartitions = decodeStructs(d, m.SharePartitions, d.arrayLen(true, false, 30), version)
 		default:
 			d.skipRest()
 		}
@@ -276,4 +305,35 @@ func (m *ListGroupOffsetsResponseOffset) decode(d *Decoder, _ int16) {
 		}
 		d.endTag(rest)
 	}
+}
+
+// ListGroupOffsetsResponseSharePartition is part of ListGroupOffsetsResponse.
+type ListGroupOffsetsResponseSharePartition struct {
+	TopicId   UUID  // v0+
+	Partition int32 // v0+
+	// The share coordinator has responded. Otherwise StartOffset is unknown.
+	IsRead bool // v0+
+	// The offset of the first record that the group has not finished, or -1 before the group's first fetch.
+	StartOffset int64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *ListGroupOffsetsResponseSharePartition) Default() {
+	*m = ListGroupOffsetsResponseSharePartition{}
+}
+
+func (m *ListGroupOffsetsResponseSharePartition) encode(e *Encoder, _ int16) {
+	e.UUID(m.TopicId)
+	e.Int32(m.Partition)
+	e.Bool(m.IsRead)
+	e.Int64(m.StartOffset)
+	e.UVarint(0)
+}
+
+func (m *ListGroupOffsetsResponseSharePartition) decode(d *Decoder, _ int16) {
+	m.TopicId = d.UUID()
+	m.Partition = d.Int32()
+	m.IsRead = d.Bool()
+	m.StartOffset = d.Int64()
+	d.skipTags()
 }

@@ -3,7 +3,7 @@
 package protocol
 
 // CopyGroupOffsetsRequest is the request of API key 213, versions 0, flexible 0+.
-// The active controller sends the offsets that a group has committed in a mirror's source to the group's local coordinator.
+// The active controller sends the offsets that a group has in a mirror's source, or in a backup, to the group's local coordinator.
 type CopyGroupOffsetsRequest struct {
 	// The coordinator first applies the metadata log up to this entry.
 	MetadataOffset int64                           // v0+

@@ -8,6 +8,8 @@ type InspectRestoreRequest struct {
 	// The receiver first applies the metadata log up to this entry.
 	MetadataOffset int64  // v0+
 	TopicIds       []UUID // v0+
+	// Requests TopicDefaults.
+	IncludeDefaults bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -44,13 +46,32 @@ func (m *InspectRestoreRequest) encode(e *Encoder, _ int16) {
 	e.Int64(m.MetadataOffset)
 	e.arrayLen(true, len(m.TopicIds), false)
 	e.uuids(m.TopicIds)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IncludeDefaults {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IncludeDefaults {
+		at := e.beginTag(0)
+		e.Bool(m.IncludeDefaults)
+		e.endTag(at)
+	}
 }
 
 func (m *InspectRestoreRequest) decode(d *Decoder, _ int16) {
 	m.MetadataOffset = d.Int64()
 	m.TopicIds = d.uuids(m.TopicIds, d.arrayLen(true, false, 16))
-	d.skipTags()
+	m.IncludeDefaults = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.IncludeDefaults = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // InspectRestoreResponse is the response of API key 217, versions 0, flexible 0+.
@@ -59,6 +80,8 @@ type InspectRestoreResponse struct {
 	Problem string // v0+
 	// The partitions of the requested topics that the broker leads.
 	Partitions []InspectRestoreResponsePartition // v0+
+	// The broker's defaults of topic configs, which a dedicated controller need not have.
+	TopicDefaults []InspectRestoreResponseTopicDefault // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -97,13 +120,35 @@ func (m *InspectRestoreResponse) encode(e *Encoder, version int16) {
 	for i := range m.Partitions {
 		m.Partitions[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.TopicDefaults) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.TopicDefaults) > 0 {
+		at := e.beginTag(0)
+		e.arrayLen(true, len(m.TopicDefaults), false)
+		for i := range m.TopicDefaults {
+			m.TopicDefaults[i].encode(e, version)
+		}
+		e.endTag(at)
+	}
 }
 
 func (m *InspectRestoreResponse) decode(d *Decoder, version int16) {
 	m.Problem = d.string(true, m.Problem)
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 40), version)
-	d.skipTags()
+	m.TopicDefaults = m.TopicDefaults[:0]
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.TopicDefaults = decodeStructs(d, m.TopicDefaults, d.arrayLen(true, false, 3), version)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // InspectRestoreResponsePartition is part of InspectRestoreResponse.
@@ -146,5 +191,28 @@ func (m *InspectRestoreResponsePartition) decode(d *Decoder, _ int16) {
 	m.IsComplete = d.Bool()
 	m.Problem = d.string(true, m.Problem)
 	m.IsCorrupt = d.Bool()
+	d.skipTags()
+}
+
+// InspectRestoreResponseTopicDefault is part of InspectRestoreResponse.
+type InspectRestoreResponseTopicDefault struct {
+	Name  string // v0+
+	Value string // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *InspectRestoreResponseTopicDefault) Default() {
+	*m = InspectRestoreResponseTopicDefault{}
+}
+
+func (m *InspectRestoreResponseTopicDefault) encode(e *Encoder, _ int16) {
+	e.string(true, m.Name)
+	e.string(true, m.Value)
+	e.UVarint(0)
+}
+
+func (m *InspectRestoreResponseTopicDefault) decode(d *Decoder, _ int16) {
+	m.Name = d.string(true, m.Name)
+	m.Value = d.string(true, m.Value)
 	d.skipTags()
 }

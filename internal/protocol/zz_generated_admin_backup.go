@@ -54,9 +54,9 @@ type DescribeBackupResponse struct {
 	// This broker's remote.storage.url.
 	Url      string // v0+
 	BackupId string // v0+
-	// off, starting (there is no complete checkpoint yet), ok or failing.
+	// off, starting (there is no complete checkpoint yet), ok, retrying (there is a problem that retries may end) or failing.
 	State string // v0+
-	// Why the last round failed or was incomplete. After a brief error, the state is still ok.
+	// Why the state is not ok, if that is known.
 	Problem      string // v0+
 	Checkpoint   int64  // v0+
 	CheckpointMs int64  // v0+
@@ -79,7 +79,8 @@ type DescribeBackupResponse struct {
 	// After backup.retention.ms was lowered, checkpoints are still kept for GraceRetentionMs until GraceUntilMs. Both are 0 otherwise.
 	GraceRetentionMs int64 // v0+
 	GraceUntilMs     int64 // v0+
-	// Those of Topics that are being backed up and are not late, so that a deletion can be expected to upload the rest.
+	// Those of Topics that are being backed up and are not late, so that a deletion can be expected to upload the rest. The list is
+	// empty while the backup has a problem.
 	IncludedTopics []string // v0+
 }
 

@@ -46,6 +46,10 @@ type BackupRecord struct {
 	// After backup.retention.ms was lowered, the earlier value still applies until GraceUntilMs. Both are 0 at other times.
 	GraceRetentionMs int64 // v0+, tag 3
 	GraceUntilMs     int64 // v0+, tag 4
+	// Why a restore would fail on objects that are archived, or are corrupt and cannot be uploaded again. It is empty if none is known.
+	ReadProblem string // v0+, tag 5
+	// The keys of the objects that have shown ReadProblem. Each collection reads them again.
+	UnreadableKeys []string // v0+, tag 6
 }
 
 // Default sets every field to Kafka's default.
@@ -113,6 +117,12 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 	if m.GraceUntilMs != 0 {
 		tags++
 	}
+	if m.ReadProblem != "" {
+		tags++
+	}
+	if len(m.UnreadableKeys) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Predecessors) > 0 {
 		at := e.beginTag(0)
@@ -141,6 +151,17 @@ func (m *BackupRecord) encode(e *Encoder, version int16) {
 		e.Int64(m.GraceUntilMs)
 		e.endTag(at)
 	}
+	if m.ReadProblem != "" {
+		at := e.beginTag(5)
+		e.string(true, m.ReadProblem)
+		e.endTag(at)
+	}
+	if len(m.UnreadableKeys) > 0 {
+		at := e.beginTag(6)
+		e.arrayLen(true, len(m.UnreadableKeys), false)
+		e.strings(true, m.UnreadableKeys)
+		e.endTag(at)
+	}
 }
 
 func (m *BackupRecord) decode(d *Decoder, version int16) {
@@ -164,6 +185,8 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 	m.EarlierIds = m.EarlierIds[:0]
 	m.GraceRetentionMs = 0
 	m.GraceUntilMs = 0
+	m.ReadProblem = ""
+	m.UnreadableKeys = m.UnreadableKeys[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -177,6 +200,10 @@ func (m *BackupRecord) decode(d *Decoder, version int16) {
 			m.GraceRetentionMs = d.Int64()
 		case tag == 4:
 			m.GraceUntilMs = d.Int64()
+		case tag == 5:
+			m.ReadProblem = d.string(true, m.ReadProblem)
+		case tag == 6:
+			m.UnreadableKeys = d.strings(true, m.UnreadableKeys, d.arrayLen(true, false, 1))
 		default:
 			d.skipRest()
 		}
