@@ -112,6 +112,9 @@ var (
 	BackupFailing = backup.gauge("jocko_backup_failing", "",
 		"1 if jocko_backup_age_seconds exceeds both 30 seconds and three times backup.interval.ms, "+
 			"or if the backup cannot continue without an operator.").inPreview(preview.OnlineBackup)
+	BackupOK = backup.gauge("jocko_backup_ok", "",
+		"1 if the state of the backup is ok. It is 0 before the first checkpoint and after a single failed request to the bucket, "+
+			"so alert on jocko_backup_failing instead.").inPreview(preview.OnlineBackup)
 	BackupUploadedBytes = backup.counter("jocko_backup_uploaded_bytes_total", "",
 		"Bytes of records that this broker has uploaded to the bucket.").inPreview(preview.OnlineBackup)
 	BackupRestoredBytes = backup.counter("jocko_backup_restored_bytes_total", "",

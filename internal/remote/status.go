@@ -43,5 +43,6 @@ func (s *Storage) Collect(emit metrics.Emit) {
 	}
 	status := s.checkpointer.DescribeWithLosses(s.opts.Store.Image())
 	emit(metrics.BackupAge, float64(status.AgeMs)/1000)
+	emit(metrics.BackupOK, metrics.Bool(status.State == checkpoint.StateOK))
 	emit(metrics.BackupFailing, metrics.Bool(status.State == checkpoint.StateFailing))
 }
