@@ -2,15 +2,46 @@ package restore
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
 )
 
 // This file chooses the configs and the replication factor of each restored topic.
+
+// readDefaults returns a broker's defaults of topic configs. A dedicated controller need not have those, so it requests them. The result
+// is empty if no broker responds, and chooseConfigs then sets every default of the old cluster on the topics.
+func (r *Restorer) readDefaults(ctx context.Context, img *metadata.Image) config.Map {
+	if !img.IsDedicatedController(r.opts.Store.Self()) {
+		return topiccopy.ListDefaults(r.opts.Config(img))
+	}
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	defaults := make(config.Map)
+	for b := range img.DataBrokers() {
+		if b.Fenced {
+			continue
+		}
+		resp, err := r.opts.Nodes.Call(ctx, b.ID, &protocol.InspectRestoreRequest{MetadataOffset: int64(img.Index()), IncludeDefaults: true})
+		if err != nil {
+			continue
+		}
+		for _, d := range resp.Message.(*protocol.InspectRestoreResponse).TopicDefaults {
+			defaults[d.Name] = d.Value
+		}
+		if len(defaults) > 0 { // A broker of version 1.0.0 returns none.
+			break
+		}
+	}
+	return defaults
+}
 
 // chooseConfigs gives the topic the configs that it had, including the old cluster's defaults where this cluster has other
 // ones. It lifts the retention limits unless the request has --original-retention, because old records would otherwise
@@ -28,7 +59,7 @@ func (p *plan) chooseConfigs(t *target) {
 	delete(t.configs, config.FollowerReplicationThrottledReplicas.Name)
 	maps.Copy(t.configs, p.listLocalConfigs(t))
 
-	cleanupPolicy := cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name])
+	cleanupPolicy := cmp.Or(t.configs[config.CleanupPolicy.Name], p.defaults[config.CleanupPolicy.Name], "delete")
 	if p.req.OriginalRetention || !strings.Contains(cleanupPolicy, "delete") {
 		return
 	}
@@ -36,8 +67,8 @@ func (p *plan) chooseConfigs(t *target) {
 		limit := cmp.Or(t.configs[name], p.defaults[name], "-1")
 		if isUnlimited := strings.HasPrefix(limit, "-"); !isUnlimited {
 			t.Retention = append(t.Retention, name+"="+limit)
-			t.configs[name] = "-1"
 		}
+		t.configs[name] = "-1" // The plan knows the defaults of only one broker, and another broker may have a limit.
 	}
 }
 

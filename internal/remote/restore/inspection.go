@@ -11,12 +11,16 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
+	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/failure"
 	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
 	"github.com/travisjeffery/jocko/internal/remote/transfer"
 )
+
+// inspectTimeout bounds the InspectRestore requests of one step together.
+const inspectTimeout = 3 * time.Second
 
 // handleInspect serves an InspectRestore request, with the state of the requested partitions that this broker leads.
 func (r *Restorer) handleInspect(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
@@ -28,6 +32,11 @@ func (r *Restorer) handleInspect(ctx context.Context, _ metadata.BrokerID, reque
 	resp := new(protocol.InspectRestoreResponse)
 	if isPersistent, err := r.releaser.failure.Get(); isPersistent {
 		resp.Problem = err.Error()
+	}
+	if req.IncludeDefaults {
+		for name, value := range topiccopy.ListDefaults(r.opts.Config(img)) {
+			resp.TopicDefaults = append(resp.TopicDefaults, protocol.InspectRestoreResponseTopicDefault{Name: name, Value: value})
+		}
 	}
 	for _, topic := range req.TopicIds {
 		t := img.TopicByID(topic)
@@ -71,8 +80,7 @@ type inspector struct {
 
 // inspect requests the state of topics from their leaders, and returns within a few seconds. The image must have the topics.
 func (i inspector) inspect(ctx context.Context, img *metadata.Image, topics []metadata.TopicID) *inspection {
-	const timeout = 3 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	nodes := make(map[metadata.BrokerID]bool)
 	for _, id := range topics {

@@ -11,7 +11,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
-	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 )
@@ -24,7 +23,7 @@ type plan struct {
 	req       *Request
 	// img is the metadata at the start of the planning. execute checks its assumptions again in the latest image.
 	img *metadata.Image
-	// defaults has this cluster's defaults of topic configs.
+	// defaults has the defaults of topic configs that this cluster's brokers have.
 	defaults config.Map
 	// backupID names the chosen backup.
 	backupID string
@@ -81,7 +80,7 @@ func (r *Restorer) Restore(ctx context.Context, req *Request) (*Result, error) {
 
 	img := r.opts.Store.Image()
 	p := &plan{
-		opts: r.opts, inspector: r.inspector, req: req, img: img, defaults: topiccopy.ListDefaults(r.opts.Config(img)),
+		opts: r.opts, inspector: r.inspector, req: req, img: img, defaults: r.readDefaults(ctx, img),
 		blockers: health.Findings{}, notes: health.Findings{},
 	}
 	if err := p.selectTopics(ctx, store); err != nil {
