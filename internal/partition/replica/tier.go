@@ -108,11 +108,11 @@ func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	}
 	tier := commitlog.Tier{Start: record.Offset(chain.Start), EvictBelow: record.Offset(chain.StableEnd)}
 	c := p.config.Load()
-	isBeingCopied := c.copyErr != nil
+	isMirrored := c.copyErr != nil && !c.isRestoring
 	switch {
 	case c.tier.keepsLocal, c.tier.WantsDiscard: // Nothing may be evicted.
 		tier.EvictBelow = tier.Start
-	case isBeingCopied: // The last batch stays, because a mirror compares it with the source. That does a restore no harm.
+	case isMirrored: // The last batch stays, because the mirror compares it with the source.
 		_, end := p.Bounds()
 		tier.EvictBelow = min(tier.EvictBelow, end-1)
 	}

@@ -26,7 +26,7 @@ func (p *plan) checkAccepted(ctx context.Context) error {
 				return nil
 			}
 			reason := "this cluster rejects the topic: " + protocol.Detail(err)
-			if len(t.Retention) > 0 && strings.Contains(reason, "retention") {
+			if !p.req.OriginalRetention && strings.Contains(reason, "retention") {
 				reason += " (a restore makes the retention unlimited, unless you add --original-retention)"
 			}
 			p.blockers.Add(t.Name, reason)
@@ -39,14 +39,27 @@ func (p *plan) checkAccepted(ctx context.Context) error {
 	return nil
 }
 
-// checkSpace adds a blocker if the topics that are not tiered would not fit on the disks. The sizes are estimates, so
+// tieredReplicaBytes is the space that a replica of a tiered topic needs during a restore. Its leader appends a block of an object at a
+// time, and the block stays on the disks until it has been uploaded again.
+const tieredReplicaBytes = 256 << 10
+
+// estimateSpace returns the bytes that one replica of each of the topic's partitions needs on the disks.
+func (t *target) estimateSpace() (bytes int64) {
+	if !t.isTiered {
+		return t.Bytes
+	}
+	for _, p := range t.version.Topic.Partitions {
+		bytes += min(p.Chain.Bytes, tieredReplicaBytes)
+	}
+	return bytes
+}
+
+// checkSpace adds a blocker if the topics would not fit on the disks. The sizes are estimates, so
 // --ignore-space turns the blocker into a note.
 func (p *plan) checkSpace(ctx context.Context) {
 	var required int64
 	for _, t := range p.listTargets(stateNew) {
-		if !t.isTiered {
-			required += t.Bytes * int64(t.replicas)
-		}
+		required += t.estimateSpace() * int64(t.replicas)
 	}
 	available, err := topiccopy.MeasureSpace(ctx, p.img, p.opts.Nodes)
 	sizes := fmt.Sprintf("the replicas need about %s, and the brokers can accept %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
