@@ -105,8 +105,8 @@ func copiedOffsetRecord(group string, o protocol.CopyGroupOffsetsRequestOffset, 
 	}
 }
 
-// copyShareOffsets is CopyOffsets for start offsets. It leaves the topics alone that members consume here, and fails with
-// NON_EMPTY_GROUP while it cannot tell whether they do.
+// copyShareOffsets is CopyOffsets for start offsets. It leaves the mirrored topics alone that members consume here, and
+// fails with NON_EMPTY_GROUP while it cannot tell whether they do.
 func (c *Coordinator) copyShareOffsets(ctx context.Context, r *protocol.CopyGroupOffsetsRequest) (*protocol.CopyGroupOffsetsResponse, error) {
 	change, err := c.beginShareChange(ctx, r.GroupId)
 	if err != nil {
@@ -132,11 +132,11 @@ func (c *Coordinator) copyShareOffsets(ctx context.Context, r *protocol.CopyGrou
 	return &plan.response, err
 }
 
-// A shareCopy is the plan for one request of a mirror. It sets all offsets that follow the source, even unchanged ones, so that
+// A shareCopy is the plan for one request of a mirror or a restore. It sets all offsets that follow the source, even unchanged ones, so that
 // their state epochs equal the group epoch until a member joins. That distinguishes them from local progress.
 type shareCopy struct {
 	offsets  []*ShareOffset
-	topics   []string // of the offsets
+	topics   []string // of the offsets that belong to a mirror
 	isDue    bool
 	response protocol.CopyGroupOffsetsResponse
 }
@@ -154,10 +154,14 @@ func (m *StateMachine) planShareCopy(r *protocol.CopyGroupOffsetsRequest, local 
 		_, isInitialized := slices.BinarySearch(assignable[o.TopicId], o.Partition)
 		isSame := isInitialized && local[i].StartOffset == o.CommittedOffset
 		isLocal := isInitialized && local[i].StateEpoch != g.epoch
+		copied := &ShareOffset{TopicID: o.TopicId, Partition: o.Partition, Offset: o.CommittedOffset}
 		switch {
-		case img.MirroredTopic(o.TopicId) == nil: // the request was delayed past the promotion
+		case !img.IsBeingCopied(o.TopicId): // the request was delayed past the promotion, or the end of the restore
 		case local[i].Err != nil:
 			return nil, local[i].Err
+		case img.IsRestoring(o.TopicId): // the topic is hidden, so even a subscribed member has consumed none of it
+			plan.isDue = plan.isDue || !isSame
+			plan.offsets = append(plan.offsets, copied)
 		case g.subscribed(o.Topic) && isSame:
 		case g.subscribed(o.Topic) && g.awaitsHeartbeat:
 			return nil, protocol.ErrNonEmptyGroup
@@ -166,7 +170,7 @@ func (m *StateMachine) planShareCopy(r *protocol.CopyGroupOffsetsRequest, local 
 			plan.response.IsActive = plan.response.IsActive || g.subscribed(o.Topic)
 		default:
 			plan.isDue = plan.isDue || !isSame || isLocal && g.empty()
-			plan.offsets = append(plan.offsets, &ShareOffset{TopicID: o.TopicId, Partition: o.Partition, Offset: o.CommittedOffset})
+			plan.offsets = append(plan.offsets, copied)
 			plan.topics = append(plan.topics, o.Topic)
 		}
 	}

@@ -103,7 +103,7 @@ func (m *StateMachine) listShareKeys() (keys []share.Key) {
 type Summary = protocol.ListGroupOffsetsResponseGroup
 
 // ListGroupOffsets returns the groups in each shard of this broker. It reads the shards concurrently, and omits those that
-// are not loaded or cannot be read before ctx ends.
+// are not loaded or cannot be read before ctx ends. The caller must read the start offsets of share groups from the share coordinators.
 func (c *Coordinator) ListGroupOffsets(ctx context.Context, req *protocol.ListGroupOffsetsRequest) *protocol.ListGroupOffsetsResponse {
 	resp := new(protocol.ListGroupOffsetsResponse)
 	var mu sync.Mutex
@@ -113,7 +113,7 @@ func (c *Coordinator) ListGroupOffsets(ctx context.Context, req *protocol.ListGr
 			groups, err := coordinator.Read(ctx, sh, func() []Summary {
 				m := sh.StateMachine().(*StateMachine)
 				m.closeTopics(req.ClosedTopics, time.Duration(req.CloseMs)*time.Millisecond)
-				return m.summarize(req.IncludeDetails)
+				return m.summarize(req)
 			})
 			if err != nil {
 				return
@@ -127,19 +127,32 @@ func (c *Coordinator) ListGroupOffsets(ctx context.Context, req *protocol.ListGr
 	return resp
 }
 
-func (m *StateMachine) summarize(withDetails bool) []Summary {
+func (m *StateMachine) summarize(req *protocol.ListGroupOffsetsRequest) []Summary {
 	groups := make([]Summary, 0, len(m.groups))
 	for id, g := range m.groups {
 		summary := Summary{GroupId: id, Members: int32(g.memberCount()), PendingTopics: m.listPendingClosed(id)}
 		for p, o := range m.offsets.byGroup[id] {
 			listed := protocol.ListGroupOffsetsResponseOffset{Topic: p.Topic, Partition: p.Partition, CommittedOffset: o.offset}
-			if withDetails {
+			if req.IncludeDetails {
 				listed.Metadata = o.metadata
 				listed.TopicId = o.topicID
 			}
 			summary.Offsets = append(summary.Offsets, listed)
 		}
+		if g, isShareGroup := g.(*shareGroup); isShareGroup && req.IncludeShareState {
+			summary.SharePartitions = g.listPartitions()
+		}
 		groups = append(groups, summary)
 	}
 	return groups
+}
+
+// listPartitions returns the partitions that have state, without their start offsets.
+func (g *shareGroup) listPartitions() (listed []protocol.ListGroupOffsetsResponseSharePartition) {
+	for topic, partitions := range g.partitions.initialized {
+		for _, index := range partitions {
+			listed = append(listed, protocol.ListGroupOffsetsResponseSharePartition{TopicId: topic, Partition: index})
+		}
+	}
+	return listed
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -89,9 +90,29 @@ func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, r
 
 // handleListGroupOffsets serves RequestGroups. A shard that is slow leaves time to return the others.
 func (m *Meter) handleListGroupOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
-	ctx, cancel := context.WithTimeout(ctx, clusterCallTimeout/2)
+	listing, cancel := context.WithTimeout(ctx, clusterCallTimeout/2)
 	defer cancel()
-	return m.Groups.ListGroupOffsets(ctx, request.(*protocol.ListGroupOffsetsRequest)), nil
+	resp := m.Groups.ListGroupOffsets(listing, request.(*protocol.ListGroupOffsetsRequest))
+	m.addStartOffsets(ctx, resp)
+	return resp, nil
+}
+
+// addStartOffsets completes the partitions of the share groups in a response, as far as their share coordinators respond in time.
+func (m *Meter) addStartOffsets(ctx context.Context, resp *protocol.ListGroupOffsetsResponse) {
+	var entries []share.Entry
+	var results []*protocol.ListGroupOffsetsResponseSharePartition // by entry
+	for _, shard := range resp.Shards {
+		for _, g := range shard.Groups {
+			for i, p := range g.SharePartitions {
+				entries = append(entries, share.Entry{Key: share.Key{Group: g.GroupId, TopicID: p.TopicId, Partition: p.Partition}})
+				results = append(results, &g.SharePartitions[i])
+			}
+		}
+	}
+	m.readShareState(ctx, entries, clusterCallTimeout/3)
+	for i, e := range entries {
+		results[i].IsRead, results[i].StartOffset = e.Err == nil, e.StartOffset
+	}
 }
 
 func (m *Meter) describeTopics(ctx context.Context, img *metadata.Image) (topics []*metrics.ClusterTopic) {

@@ -68,7 +68,7 @@ func (m *Meter) Measure(ctx context.Context, withAges bool) metrics.Lags {
 	defer cancel()
 	img := m.Store.Image()
 	result, shared := m.listCommitted(ctx, img)
-	m.readShareState(ctx, shared)
+	m.readShareState(ctx, shared, coordinatorTimeout)
 	// A share group's lag excludes the records after its start offset whose delivery is complete (KIP-1226).
 	completed := make([]int32, len(result.Partitions), len(result.Partitions)+len(shared))
 	for _, e := range shared {
@@ -142,11 +142,11 @@ func (m *Meter) listCommitted(ctx context.Context, img *metadata.Image) (result 
 	return result, shared
 }
 
-func (m *Meter) readShareState(ctx context.Context, entries []share.Entry) {
+func (m *Meter) readShareState(ctx context.Context, entries []share.Entry, timeout time.Duration) {
 	if len(entries) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m.ShareState.ReadSummary(ctx, entries)
 }

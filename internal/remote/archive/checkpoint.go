@@ -91,6 +91,8 @@ type Topic struct {
 	Configs           map[string]string   `json:"configs,omitempty"`
 	Partitions        []Partition         `json:"partitions"`
 	Groups            map[string][]Offset `json:"groups,omitempty"`
+	// ShareGroups has the start offsets of share groups, by group ID.
+	ShareGroups map[string][]Offset `json:"share_groups,omitempty"`
 	// Inexact says why the topic's records and group offsets may be from another moment than the rest of the checkpoint. It is empty
 	// if the topic is exact.
 	Inexact string `json:"inexact,omitempty"`
@@ -132,7 +134,7 @@ func (p Partition) Range() Range {
 	return Range{First: min(p.Chain.Start, end), End: end}
 }
 
-// An Offset is a group's committed offset.
+// An Offset is a group's committed offset, or a share group's start offset.
 type Offset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
@@ -145,6 +147,9 @@ type RemovedTopic struct {
 	ID         TopicID `json:"id"`
 	Checkpoint int64   `json:"checkpoint"` // This is the number of the last checkpoint that has the topic.
 }
+
+// GroupCount returns the number of groups of any kind that have a position in the topic.
+func (t *Topic) GroupCount() int { return len(t.Groups) + len(t.ShareGroups) }
 
 // CompleteMs returns the time before which the backup has all of the topic's records, or 0 if the first upload of a
 // partition has not finished.

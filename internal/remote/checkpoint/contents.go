@@ -10,8 +10,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/coordinator"
-	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
@@ -20,45 +18,6 @@ import (
 )
 
 // This file fills in the checkpoint of a round.
-
-// groupOffsets are committed offsets by topic and group.
-type groupOffsets map[metadata.TopicID]map[string][]archive.Offset
-
-func (g groupOffsets) add(topic metadata.TopicID, group string, offsets ...archive.Offset) {
-	if g[topic] == nil {
-		g[topic] = make(map[string][]archive.Offset)
-	}
-	g[topic][group] = append(g[topic][group], offsets...)
-}
-
-// listOffsets returns the committed offsets of all groups at the cut. The groups of an unavailable coordinator keep the offsets that they
-// have in the previous checkpoint.
-func (r *round) listOffsets() groupOffsets {
-	c := r.cut
-	offsets := make(groupOffsets)
-	for _, g := range slices.Concat(slices.Collect(maps.Values(c.groups))...) {
-		for _, o := range g.Offsets {
-			if t := c.img.Topic(o.Topic); t != nil && o.CommittedOffset >= 0 {
-				offsets.add(cmp.Or(o.TopicId, t.ID), g.GroupId, archive.Offset{Partition: o.Partition, Offset: o.CommittedOffset, Metadata: []byte(o.Metadata)})
-			}
-		}
-	}
-	r.checkpoint.OffsetsMs = r.checkpoint.CutMs
-	offsetsTopic := c.before.Topic(group.Topic)
-	if offsetsTopic == nil || len(c.groups) == len(offsetsTopic.Partitions) {
-		return offsets
-	}
-
-	r.checkpoint.OffsetsMs = r.previous.OffsetsMs
-	for _, t := range r.previous.Topics {
-		for id, earlier := range t.Groups {
-			if _, isRead := c.groups[coordinator.PartitionFor(id, len(offsetsTopic.Partitions))]; !isRead {
-				offsets.add(t.ID.UUID, id, earlier...)
-			}
-		}
-	}
-	return offsets
-}
 
 // These are the reasons for which a topic is inexact although the cut is exact. See archive.Topic.Inexact.
 const (
@@ -70,12 +29,14 @@ const (
 // addTopics adds the topics of the cut to the checkpoint.
 func (r *round) addTopics() {
 	img := r.cut.img
-	offsets := r.listOffsets()
+	offsets, shareOffsets := r.listOffsets(), r.listShareOffsets()
+	r.checkpoint.OffsetsMs = r.findOffsetsMs()
 	previous := r.previous.TopicsByID()
 	for _, t := range r.listTopics(img) {
 		saved := &archive.Topic{
 			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
-			Configs: withoutSecrets(config.Topics, img.Config(remotemeta.TopicResource(t.Name))), Groups: offsets[t.ID],
+			Configs: withoutSecrets(config.Topics, img.Config(remotemeta.TopicResource(t.Name))),
+			Groups:  offsets[t.ID], ShareGroups: shareOffsets[t.ID],
 		}
 		// The brokers' default may have made the topic tiered. The checkpoint makes that explicit, because the topic would not fit on
 		// the disks of a cluster without that default.

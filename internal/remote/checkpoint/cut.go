@@ -135,6 +135,7 @@ func (r *round) readCut(ctx context.Context, hold time.Duration) (*cut, error) {
 	c.ended = r.opts.Now()
 	c.checkLeaders()
 	c.checkGroups()
+	c.checkShareGroups()
 	c.checkHold(held, released)
 	if r.deletion != nil {
 		c.checkTransactionsHaveEnded()
@@ -188,7 +189,7 @@ func (c *cut) survey(ctx context.Context) {
 
 // readGroups reads the offsets of all groups. In a final round, it also closes the topics to the offsets of further transactions.
 func (c *cut) readGroups(ctx context.Context) {
-	req := protocol.ListGroupOffsetsRequest{IncludeDetails: true}
+	req := protocol.ListGroupOffsetsRequest{IncludeDetails: true, IncludeShareState: true}
 	if d := c.round.deletion; d != nil {
 		req.ClosedTopics = slices.Collect(maps.Keys(d.topics))
 		req.CloseMs = d.closeMs()

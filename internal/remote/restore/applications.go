@@ -24,12 +24,12 @@ func (p *plan) planApplications(ctx context.Context) {
 	if len(targets) == 0 {
 		return
 	}
-	shards, missing := lag.RequestGroups(ctx, p.img, p.opts.Nodes, protocol.ListGroupOffsetsRequest{})
+	shards, missing := lag.RequestGroups(ctx, p.img, p.opts.Nodes, protocol.ListGroupOffsetsRequest{IncludeShareState: true})
 	if missing > 0 {
 		p.note("a group coordinator is unavailable, so the list of running groups may be incomplete: stop all consumers of these topics before the restore")
 	}
 	groups := slices.Concat(slices.Collect(maps.Values(shards))...)
-	p.response.RunningGroups = listRunningGroups(groups, targets)
+	p.response.RunningGroups = p.listRunningGroups(groups, targets)
 	p.response.StreamsApplications = p.listStreamsApplications(groups, targets)
 	p.noteRewoundInputs(targets)
 }
@@ -57,18 +57,22 @@ func (p *plan) noteRewoundInputs(targets []*target) {
 
 // listRunningGroups returns the groups that have members, and that have offsets in one of the targets or in the topic that it replaces.
 // A running consumer may continue at its old position, and commit that over the restored offset.
-func listRunningGroups(groups []protocol.ListGroupOffsetsResponseGroup, targets []*target) (running []string) {
+func (p *plan) listRunningGroups(groups []protocol.ListGroupOffsetsResponseGroup, targets []*target) (running []string) {
 	isTarget := make(map[string]bool)
 	isRestored := make(map[string]bool)
 	for _, t := range targets {
 		isTarget[t.Name] = true
-		for id := range t.version.Topic.Groups {
-			isRestored[id] = true
+		for _, g := range listSavedGroups(t.version.Topic) {
+			isRestored[g.id] = true
 		}
 	}
 	for _, g := range groups {
 		readsTarget := slices.ContainsFunc(g.Offsets, func(o protocol.ListGroupOffsetsResponseOffset) bool { return isTarget[o.Topic] })
-		if g.Members > 0 && (isRestored[g.GroupId] || readsTarget) {
+		sharesTarget := slices.ContainsFunc(g.SharePartitions, func(shared protocol.ListGroupOffsetsResponseSharePartition) bool {
+			t := p.img.TopicByID(shared.TopicId)
+			return t != nil && isTarget[t.Name]
+		})
+		if g.Members > 0 && (isRestored[g.GroupId] || readsTarget || sharesTarget) {
 			running = append(running, g.GroupId)
 		}
 	}

@@ -40,7 +40,7 @@ func describeVersion(v archive.TopicVersion, name, state string) restoredTopic {
 	t := restoredTopic{
 		Name: name, SourceName: v.Topic.Name, SourceId: v.Topic.ID.UUID, State: state, Checkpoint: v.Checkpoint.Name.Number,
 		IsFinal: v.Checkpoint.Name.IsFinal(), CompleteMs: v.Topic.CompleteMs(), Inexact: v.Topic.Inexact,
-		PartitionCount: int32(len(v.Topic.Partitions)), GroupCount: int32(len(v.Topic.Groups)),
+		PartitionCount: int32(len(v.Topic.Partitions)), GroupCount: int32(v.Topic.GroupCount()),
 	}
 	t.Offsets, t.Bytes = v.Topic.Size()
 	return t

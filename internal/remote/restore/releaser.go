@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
-	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
@@ -150,20 +148,20 @@ func (r *releaser) readTopic(ctx context.Context, restore *protocol.RestoreRecor
 // auto.offset.reset, and might skip records.
 func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *protocol.RestoreRecord, saved *archive.Topic) error {
 	t := in.img.TopicByID(restore.TopicId)
-	if len(saved.Groups) > 0 && r.opts.Store.Image().Topic(group.Topic) == nil {
+	if saved.GroupCount() > 0 && r.opts.Store.Image().Topic(group.Topic) == nil {
 		if err := r.opts.CreateOffsetsTopic(ctx); err != nil {
 			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden from clients: %w", group.Topic, t.Name, err)
 		}
 	}
 
-	return transfer.ForEach(ctx, slices.Collect(maps.Keys(saved.Groups)), func(ctx context.Context, id string) error {
+	return transfer.ForEach(ctx, listSavedGroups(saved), func(ctx context.Context, g savedGroup) error {
 		var offsets []protocol.CopyGroupOffsetsRequestOffset
 		for _, p := range remotemeta.ListPartitions(t) {
 			offsets = append(offsets, protocol.CopyGroupOffsetsRequestOffset{
 				Topic: t.Name, TopicId: t.ID, Partition: p.Partition, CommittedOffset: in.partitions[p].Start,
 			})
 		}
-		for _, o := range saved.Groups[id] {
+		for _, o := range g.offsets {
 			if o.Partition >= 0 && int(o.Partition) < len(offsets) {
 				to := &offsets[o.Partition]
 				to.CommittedOffset = max(to.CommittedOffset, min(o.Offset, findSource(restore, o.Partition).Range().End))
@@ -173,9 +171,9 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 
 		const offsetsPerRequest = 200 // That many offsets fit in one batch, even with 4 KiB of metadata each.
 		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
-			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: id, Offsets: chunk}
-			if _, err := topiccopy.SendOffsets(ctx, r.opts.Store, r.opts.Nodes, req); err != nil {
-				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", id, t.Name, err)
+			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: g.id, IsShareGroup: g.isShareGroup, Offsets: chunk}
+			if err := r.sendOffsets(ctx, req); err != nil {
+				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", g.id, t.Name, err)
 			}
 		}
 		return nil
