@@ -17,6 +17,7 @@ import (
 )
 
 // A Store holds objects whose keys are relative paths with slashes. It is safe for concurrent use. No error contains a credential.
+// A success, ErrNotFound and IsGone are always the store's own verdict, and never that of a gateway in front of it; see response.go.
 type Store interface {
 	// Put writes an object of size bytes. It may read them several times, each time from a new result of open, but not after it
 	// has returned. After an error, the whole object may still appear at any time.
@@ -39,6 +40,8 @@ type Store interface {
 type Entry struct {
 	Key  string
 	Size int64
+	// StorageClass is empty for the standard class. Only a download shows whether another class is readable; see IsArchived.
+	StorageClass string
 }
 
 // ErrNotFound means that an object does not exist.
@@ -53,6 +56,16 @@ func IsGone(err error) bool {
 type goneError struct{ error }
 
 func (e goneError) Unwrap() error { return e.error }
+
+// IsArchived reports whether an error of a Store means that an object is in an archive, such as Glacier, and cannot be read from there.
+func IsArchived(err error) bool {
+	_, isArchived := errors.AsType[archivedError](err)
+	return isArchived
+}
+
+type archivedError struct{ error }
+
+func (e archivedError) Unwrap() error { return e.error }
 
 // IsRequestError reports whether err comes from a request to an S3 server, as opposed to a request to a broker.
 func IsRequestError(err error) bool {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 
@@ -47,6 +48,7 @@ func checkS3Contract(t *testing.T, server *s3server.Server) {
 	url := server.URL("a/prod")
 	store := openStore(t, url)
 	checkContract(t, store)
+	checkResponsesAreProofs(t, url)
 	must(t, bucket.CheckListing(t.Context(), store, "check/"))
 	if isVersioned, isKnown := bucket.IsVersioned(store); isVersioned || !isKnown {
 		t.Errorf("IsVersioned of a bucket without versions: got %v, %v", isVersioned, isKnown)
@@ -73,6 +75,37 @@ func checkS3Contract(t *testing.T, server *s3server.Server) {
 	must(t, server.Start())
 	_, err = get(t, store, "many/0000")
 	must(t, err)
+}
+
+// A countingConn adds the bytes that it receives to a total.
+type countingConn struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (c countingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+// checkResponsesAreProofs checks that a store reads back no upload but its first. That one shows that SeaweedFS ignores CRC32.
+func checkResponsesAreProofs(t *testing.T, url string) {
+	const size = 1 << 20
+	for _, parameter := range []string{"checksum=", "checksum=md5", "checksum=none"} {
+		var received atomic.Int64
+		store, err := bucket.Open(url+"&"+parameter, bucket.Options{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return countingConn{conn, &received}, err
+		}})
+		must(t, err)
+		defer store.Close()
+		must(t, put(t, store, "proven/first", []byte("x")))
+		must(t, put(t, store, "proven/second", make([]byte, size)))
+		if received.Load() >= size {
+			t.Errorf("%s: the upload was read back", parameter)
+		}
+	}
 }
 
 // checkRoundTrip writes, reads and lists an object whose content is its name.

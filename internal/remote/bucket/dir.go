@@ -103,10 +103,7 @@ func (d *dirStore) GetRange(ctx context.Context, key string, position, size int6
 	if err != nil {
 		return nil, err
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{io.NewSectionReader(f, position, size), f}, nil
+	return readCloser{io.NewSectionReader(f, position, size), f}, nil
 }
 
 var errListingEnded = errors.New("the caller has ended the listing")
@@ -140,7 +137,7 @@ func (d *dirStore) walk(ctx context.Context, dir, after string, yield func(Entry
 
 func (d *dirStore) yieldFile(key string, yield func(Entry, error) bool) error {
 	info, err := d.fs.Stat(d.path(key))
-	if err == nil && !yield(Entry{key, info.Size}, nil) {
+	if err == nil && !yield(Entry{Key: key, Size: info.Size}, nil) {
 		return errListingEnded
 	}
 	return d.ignoreDeleted(err)

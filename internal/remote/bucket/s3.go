@@ -3,19 +3,13 @@ package bucket
 import (
 	"cmp"
 	"context"
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"hash"
-	"hash/crc32"
-	"io"
 	"iter"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -34,6 +28,11 @@ const (
 	// roleTimeout limits a request for the credentials of a role. Outside a cloud, nothing may respond.
 	roleTimeout = 5 * time.Second
 
+	// invalidObjectState is the error code for the download of an archived object.
+	invalidObjectState = "InvalidObjectState"
+	// standardClass is the storage class of an upload that names none.
+	standardClass = "STANDARD"
+
 	credentialAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or use an IAM role"
 )
 
@@ -45,11 +44,11 @@ type s3Store struct {
 	client      *minio.Core
 	transport   *http.Transport
 	router      *endpointTransport // wraps transport
-	deletions   *deletionObserver  // wraps router
+	deletions   *deletionObserver  // wraps router, through a responseChecker
 	credentials *credentials.Credentials
 	bucket      string
 	prefix      string // empty, or ends in a slash
-	checksum    string
+	uploads     uploadChecker
 	// encryption adds its headers to uploads, or is nil. A server rejects a download that has those headers.
 	encryption encrypt.ServerSide
 }
@@ -73,7 +72,8 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		return nil, settingsErrorf("addressing=%s needs an endpoint with a host name instead of an IP address", addressingVirtual)
 	}
 
-	s := &s3Store{bucket: u.Host, prefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/"), checksum: cmp.Or(p.checksum, checksumCRC32)}
+	s := &s3Store{bucket: u.Host, prefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}
+	s.uploads.configured = p.checksum
 	switch p.sse {
 	case sseS3:
 		s.encryption = encrypt.NewSSE()
@@ -102,7 +102,7 @@ func openS3(u *url.URL, o Options) (Store, error) {
 		lookup = minio.BucketLookupDNS
 		s.router.bucketLabel = s.bucket + "."
 	}
-	s.deletions = &deletionObserver{next: s.router}
+	s.deletions = &deletionObserver{next: responseChecker{next: s.router}}
 	s.client, err = minio.NewCore(findLibraryHost(endpoint), &minio.Options{
 		Creds: s.credentials, Secure: isSecure, Transport: s.deletions, MaxRetries: 3, Region: region, BucketLookup: lookup,
 	})
@@ -151,13 +151,12 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 		return nil
 	}
 	resp := minio.ToErrorResponse(err)
-	if resp.Code == minio.NoSuchKey {
-		return ErrNotFound
-	}
 	if request, ok := errors.AsType[*url.Error](err); ok && err == error(request) {
 		err = request.Err // without the key, many partitions have one error
 	}
-	if resp.StatusCode != 0 {
+	if isBareNotFound(err) {
+		resp.Code, err = "", newUnprovenError("has status 404, but no S3 error code")
+	} else if resp.StatusCode != 0 {
 		err = fmt.Errorf("%.200s (%s, status %d)", err, resp.Code, resp.StatusCode)
 	}
 	err = redact.Error(cmp.Or(context.Cause(ctx), err))
@@ -171,6 +170,9 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 	}
 	if resp.Code == minio.NoSuchBucket {
 		return SettingsError{goneError{err}}
+	}
+	if resp.Code == invalidObjectState {
+		return SettingsError{archivedError{err}}
 	}
 	if resp.StatusCode == http.StatusForbidden {
 		return SettingsError{err}
@@ -199,119 +201,6 @@ func (w watchdog) end() {
 	w.cancel(nil)
 }
 
-// Put sends a single request, which cannot leave a multipart upload behind. The default checksum is the one that Amazon's SDKs send.
-// MD5 costs more CPU time than the broker needs for the records.
-func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() io.Reader) (err error) {
-	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption}
-	var contentMD5 string
-	switch s.checksum {
-	case checksumCRC32:
-		options.UserMetadata = make(map[string]string)
-		options.UserMetadata[minio.ChecksumCRC32.Key()], err = computeChecksum(crc32.NewIEEE(), open())
-	case checksumMD5:
-		contentMD5, err = computeChecksum(md5.New(), open())
-	}
-	if err != nil {
-		return err
-	}
-
-	ctx, w := startWatchdog(ctx, stallTimeout+time.Duration(size>>20)*drainTimeout)
-	defer w.end()
-	body := &upload{open: open, watchdog: w, reader: open()}
-	_, err = s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, contentMD5, "", options)
-	return cmp.Or(body.detach(), s.explain(ctx, "write to", err))
-}
-
-// computeChecksum returns the digest of a body in base64, as a header needs it.
-func computeChecksum(digest hash.Hash, body io.Reader) (string, error) {
-	_, err := io.Copy(digest, body)
-	return base64.StdEncoding.EncodeToString(digest.Sum(nil)), err
-}
-
-// An upload is a request body. Package http may still read it after the request has failed.
-type upload struct {
-	open     func() io.Reader
-	watchdog watchdog
-
-	mu     sync.Mutex
-	reader io.Reader // nil once detached
-	err    error     // of the reader
-}
-
-func (u *upload) Read(b []byte) (int, error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.reader == nil {
-		return 0, io.ErrClosedPipe
-	}
-	u.watchdog.pause()
-	defer u.watchdog.restart()
-	n, err := u.reader.Read(b)
-	if !errors.Is(err, io.EOF) {
-		u.err = err
-	}
-	return n, err
-}
-
-// Seek rewinds the body, which is all that a retry needs.
-func (u *upload) Seek(int64, int) (int64, error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.reader = u.open()
-	return 0, u.err
-}
-
-func (u *upload) detach() error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.reader = nil
-	return u.err
-}
-
-func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
-	return s.get(ctx, key, minio.GetObjectOptions{})
-}
-
-func (s *s3Store) GetRange(ctx context.Context, key string, position, size int64) (io.ReadCloser, error) {
-	var options minio.GetObjectOptions
-	if err := options.SetRange(position, position+size-1); err != nil {
-		return nil, err
-	}
-	return s.get(ctx, key, options)
-}
-
-func (s *s3Store) get(ctx context.Context, key string, options minio.GetObjectOptions) (io.ReadCloser, error) {
-	ctx, w := startWatchdog(ctx, stallTimeout)
-	body, _, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, options)
-	if err != nil {
-		defer w.end()
-		return nil, s.explain(ctx, "read from", err)
-	}
-	w.pause()
-	return &download{body: body, watchdog: w, explain: func(err error) error { return s.explain(ctx, "read from", err) }}, nil
-}
-
-type download struct {
-	body     io.ReadCloser
-	watchdog watchdog
-	explain  func(error) error
-}
-
-func (d *download) Read(b []byte) (int, error) {
-	d.watchdog.restart()
-	defer d.watchdog.pause()
-	n, err := d.body.Read(b)
-	if err == io.EOF {
-		return n, err
-	}
-	return n, d.explain(err)
-}
-
-func (d *download) Close() error {
-	defer d.watchdog.end()
-	return d.body.Close()
-}
-
 func (s *s3Store) List(ctx context.Context, dir, after string) iter.Seq2[Entry, error] {
 	options := minio.ListObjectsOptions{Prefix: s.prefix + dir, Recursive: true}
 	if after != "" {
@@ -335,7 +224,11 @@ func (s *s3Store) List(ctx context.Context, dir, after string) iter.Seq2[Entry, 
 			isWanted := key > after && key != previous // Some servers ignore start-after, or repeat the key at which a page begins.
 			previous = key
 			w.pause()
-			if isWanted && !yield(Entry{key, o.Size}, nil) {
+			entry := Entry{Key: key, Size: o.Size}
+			if o.StorageClass != standardClass {
+				entry.StorageClass = o.StorageClass
+			}
+			if isWanted && !yield(entry, nil) {
 				return
 			}
 			w.restart()
@@ -346,12 +239,28 @@ func (s *s3Store) List(ctx context.Context, dir, after string) iter.Seq2[Entry, 
 	}
 }
 
+// findListed returns the entry of an object from a listing, or ErrNotFound. It settles what another response has left unproven.
+func (s *s3Store) findListed(ctx context.Context, key string) (Entry, error) {
+	for e, err := range s.List(ctx, key, "") { // To S3, a directory is just the beginning of a key.
+		if err != nil || e.Key == key {
+			return e, err
+		}
+	}
+	return Entry{}, ErrNotFound
+}
+
 func (s *s3Store) Delete(ctx context.Context, key string) error {
-	ctx, w := startWatchdog(ctx, stallTimeout)
-	defer w.end()
-	err := s.explain(ctx, "delete from", s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
-	if errors.Is(err, ErrNotFound) {
-		return nil
+	deleting, w := startWatchdog(ctx, stallTimeout)
+	err := s.client.RemoveObject(deleting, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
+	if isNoSuchKey(err) {
+		err = nil
+	}
+	err = s.explain(deleting, "delete from", err)
+	w.end()
+	if isUnproven(err) {
+		if _, listErr := s.findListed(ctx, key); errors.Is(listErr, ErrNotFound) {
+			return nil
+		}
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package bucket_test
 
 import (
 	"context"
+	"crypto/md5"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -77,12 +78,17 @@ func wantSettingsError(t *testing.T, err error, text string) {
 	}
 }
 
-func acceptAll(http.ResponseWriter, *http.Request) {}
+// confirmUpload responds like a server that has verified an upload's checksum.
+func confirmUpload(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
+	w.Header().Set(crc32Header, r.Header.Get(crc32Header))
+}
 
 const exampleURL = "s3://backups/prod?region=r&endpoint=https://s3.example.com"
 
 func TestPrivateCA(t *testing.T) {
-	addr := serveTLS(t, acceptAll, "s3.example.com")
+	addr := serveTLS(t, confirmUpload, "s3.example.com")
 	must(t, put(t, openStoreAt(t, addr, exampleURL), "key", nil))
 	otherHost := openStoreAt(t, addr, "s3://backups?region=r&endpoint=https://other.example.com")
 	wantSettingsError(t, put(t, otherHost, "key", nil), "use an endpoint whose host name the certificate lists")
@@ -130,6 +136,8 @@ func TestEndpointIsUsedAsGiven(t *testing.T) {
 					t.Errorf("the request went to %s, want %s", r.Host, want)
 				case r.Method == http.MethodDelete:
 					w.WriteHeader(http.StatusForbidden)
+				default:
+					confirmUpload(w, r)
 				}
 			}, hostname, "backups.s3.amazonaws.com")
 			store := openStoreAt(t, addr, url)
@@ -180,6 +188,7 @@ func TestParametersShapeTheRequests(t *testing.T) {
 				if got != wantOfMethod {
 					t.Errorf("%s:\ngot  %s\nwant %s", r.Method, got, wantOfMethod)
 				}
+				confirmUpload(w, r)
 				w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 			}, "s3.example.com", "*.s3.example.com", "s3.eu-west-1.amazonaws.com")
 			store := openStoreAt(t, addr, url)
@@ -220,6 +229,7 @@ func serveListing(t *testing.T, list func(written []string, startAfter string) [
 		switch r.Method {
 		case http.MethodPut:
 			written = append(written, key)
+			confirmUpload(w, r)
 		case http.MethodDelete:
 			written = slices.DeleteFunc(written, func(k string) bool { return k == key })
 			w.WriteHeader(http.StatusNoContent)
@@ -272,6 +282,7 @@ func TestCheckListing(t *testing.T) {
 
 func TestIsVersionedFollowsTheLastDeletion(t *testing.T) {
 	store := openStoreAt(t, serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		confirmUpload(w, r)
 		w.Header().Set("X-Amz-Version-Id", "1")
 		if strings.HasSuffix(r.URL.Path, "hidden") {
 			w.Header().Set("X-Amz-Delete-Marker", "true")
