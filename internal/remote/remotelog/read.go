@@ -150,16 +150,27 @@ func (a *attempt) loadBlock(o *object, block int, q *Query) (_ *entry, _ *protoc
 // addAborted adds the transactions of the next block to the result. Clients match each entry with one abort marker, so no marker may
 // have two entries, and no two entries of a producer may overlap.
 func (res *Result) addAborted(transactions []archive.Transaction) {
+	if len(transactions) == 0 {
+		return
+	}
 	earlier := res.Aborted
+	var unfinished []archive.Transaction // Their markers are in this block or after it.
+	for _, other := range earlier {
+		if other.Last >= res.Next {
+			unfinished = append(unfinished, other)
+		}
+	}
 	for _, t := range transactions {
-		beginsEarlier := t.First < res.Next
-		if beginsEarlier {
-			// An entry that begins after the producer's last listed marker is new. Usually that marker is the transaction's own, and
-			// nothing remains. But the marker in a gap (see archive.WriteGap) divides a transaction that a later index has as a whole.
-			for _, other := range earlier {
-				if other.ProducerID == t.ProducerID {
-					t.First = max(t.First, other.Last+1)
-				}
+		// An object whose writer did not know the beginning of a transaction has the rest as a transaction of its own.
+		overlapping := unfinished
+		if t.First < res.Next {
+			overlapping = earlier
+		}
+		// An entry that begins after the producer's last listed marker is new. Usually that marker is the transaction's own, and
+		// nothing remains. But the marker in a gap (see archive.WriteGap) divides a transaction that a later index has as a whole.
+		for _, other := range overlapping {
+			if other.ProducerID == t.ProducerID {
+				t.First = max(t.First, other.Last+1)
 			}
 		}
 		if t.First <= t.Last {

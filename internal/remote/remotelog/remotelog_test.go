@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -319,4 +320,18 @@ func TestLargeBrokerReadsFurtherAhead(t *testing.T) {
 			t.Errorf("the cache keeps %d bytes that have been read", b.spentBytes)
 		}
 	})
+}
+
+// The second object's writer did not know that the transaction had begun in the first.
+func TestTransactionInTwoIndexesIsListedOnce(t *testing.T) {
+	whole := archive.Transaction{ProducerID: 1, First: 5, Last: 120}
+	next := archive.Transaction{ProducerID: 1, First: 130, Last: 140}
+	other := archive.Transaction{ProducerID: 2, First: 100, Last: 110}
+	var res Result
+	res.addAborted([]archive.Transaction{whole})
+	res.Next = 100
+	res.addAborted([]archive.Transaction{other, {ProducerID: 1, First: 101, Last: 120}, next})
+	if want := []archive.Transaction{whole, other, next}; !slices.Equal(res.Aborted, want) {
+		t.Errorf("got %v, want %v", res.Aborted, want)
+	}
 }
