@@ -317,9 +317,10 @@ func listCheckpoints(cmd *cobra.Command, format outputFormat, backups []*archive
 	var results []bucketCheckpoint
 	var rows [][]string
 	for _, b := range backups {
+		isExact := b.FindExact(cmd.Context())
 		for _, n := range b.Checkpoints {
-			results = append(results, bucketCheckpoint{b.ID, n.Number, n.Time.UnixMilli(), !n.IsInexact})
-			rows = append(rows, []string{b.ID, fmt.Sprint(n.Number), n.FormatTime(), fmt.Sprint(!n.IsInexact)})
+			results = append(results, bucketCheckpoint{b.ID, n.Number, n.Time.UnixMilli(), isExact(n)})
+			rows = append(rows, []string{b.ID, fmt.Sprint(n.Number), n.FormatTime(), fmt.Sprint(isExact(n))})
 		}
 	}
 	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME", "EXACT"}, rows)

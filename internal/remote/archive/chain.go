@@ -88,7 +88,7 @@ type Link struct {
 func NewLink(o Object, index *Index) Link {
 	l := Link{
 		ChainNumber: o.Chain.Number, Object: o.ID, Previous: o.Previous, First: o.First, End: o.End, Bytes: o.Size,
-		LastEpoch: index.LastEpoch, Open: NewList(index.Open...), MaxTimestamp: index.ChainMaxTimestamp,
+		LastEpoch: index.LastEpoch, Open: NewList(index.listOpenAt(o.End)...), MaxTimestamp: index.ChainMaxTimestamp,
 	}
 	if len(index.Blocks) > 0 {
 		l.FirstTimestamp = index.Blocks[0].MaxTimestamp

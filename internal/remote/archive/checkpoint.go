@@ -16,8 +16,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 )
 
-// formatVersion is the only Checkpoint.Version that this package reads and writes. A version covers the checkpoint and the objects that
-// the checkpoint refers to. Only development builds wrote lower versions.
+// formatVersion is the Checkpoint.Version that this package writes. It also reads earlierFormat. A backup that has begun in that format
+// continues its chains, so any checkpoint can refer to objects of both formats.
 const formatVersion = 3
 
 // MarkerCheckpoint is the number of the empty checkpoint with which a backup begins. It cannot be restored. The leaders search for
@@ -113,6 +113,8 @@ type Partition struct {
 	TimeMs int64 `json:"time_ms"`
 	// IsPartial means that the partition's first upload has not finished, so Chain may lack records of any age.
 	IsPartial bool `json:"partial,omitempty"`
+	// LacksIndexes stores Chain.LacksIndexes, whose field a checkpoint omits. Write sets it.
+	LacksIndexes bool `json:"unindexed,omitempty"`
 }
 
 // NewPartition returns the part of an uploaded position that a cut selects. cut has the partition's start and end at the checkpoint's
@@ -184,6 +186,13 @@ func (c *Checkpoint) TopicsByID() map[protocol.UUID]*Topic {
 // Write stores the checkpoint under its name. It fails like bucket.Store.Put.
 func (c *Checkpoint) Write(ctx context.Context, store bucket.Store) error {
 	c.Version = formatVersion
+	for _, t := range c.Topics {
+		for i, p := range t.Partitions {
+			if p.Chain.LacksIndexes() {
+				t.Partitions[i].LacksIndexes = true
+			}
+		}
+	}
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
 	if err := cmp.Or(json.NewEncoder(w).Encode(c), w.Close()); err != nil {
@@ -193,7 +202,7 @@ func (c *Checkpoint) Write(ctx context.Context, store bucket.Store) error {
 }
 
 // ReadCheckpoint downloads and decodes a checkpoint. It returns a *CorruptError if the checkpoint is missing or invalid. It
-// also fails if the checkpoint has another version of the format, and with the errors of the store.
+// also fails if the format of the checkpoint is too new or too old, and with the errors of the store.
 func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkpoint, error) {
 	body, err := store.Get(ctx, name.Key())
 	if errors.Is(err, bucket.ErrNotFound) {
@@ -213,8 +222,8 @@ func ReadCheckpoint(ctx context.Context, store bucket.Store, name Name) (*Checkp
 	switch {
 	case c.Version > formatVersion:
 		return nil, fmt.Errorf("%s has format %d, which needs a later version of Jocko", name.Key(), c.Version)
-	case c.Version > 0 && c.Version < formatVersion:
-		return nil, fmt.Errorf("%s has format %d, which only the development build that wrote it can read", name.Key(), c.Version)
+	case c.Version > earlierFormat && c.Version < formatVersion:
+		return nil, fmt.Errorf("%s has format %d, which is too old: only the development build that wrote it can read it", name.Key(), c.Version)
 	case err != nil:
 		return nil, &CorruptError{Key: name.Key(), Reason: "is corrupt: " + err.Error()}
 	}
@@ -231,7 +240,12 @@ func (c *Checkpoint) decode(compressed []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(text, c); err != nil {
+	err = json.Unmarshal(text, c) // It sets the version even if another field has an unexpected type.
+	if c.Version == earlierFormat {
+		*c = Checkpoint{Name: c.Name}
+		err = c.decodeEarlier(text)
+	}
+	if err != nil {
 		return err
 	}
 	if slices.Contains(c.Topics, nil) {

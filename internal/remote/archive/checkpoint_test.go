@@ -93,7 +93,7 @@ func TestCheckpointFormatIsStable(t *testing.T) {
 
 func TestOtherFormatIsNotReportedAsCorruption(t *testing.T) {
 	for text, want := range map[string]string{
-		`{"version": 1}`:              "development build",
+		`{"version": 2}`:              "too old: only the development build",
 		`{"version": 4, "topics": 1}`: "later version",
 	} {
 		_, err := readStored(t, text)

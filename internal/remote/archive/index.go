@@ -10,18 +10,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 )
 
-// An Index is the last part of every object. With the index, tiered storage can download single blocks, search by time, and tell a
+// An Index is the last part of an object. With the index, tiered storage can download single blocks, search by time, and tell a
 // read_committed consumer which transactions to skip. A restore reads whole objects, and needs no index. Timestamps are in Unix ms.
 type Index struct {
 	// Blocks describes the object's blocks, in order.
 	Blocks []Block
-	// Aborted has the transactions whose abort marker is in the object.
+	// Aborted has the transactions whose abort marker is in the object. A converted index may also have those with a later marker.
 	Aborted []Transaction
 	// Open has the transactions that began before the object's end, and whose marker is in a later object.
 	Open []Transaction
 	// FirstMarkers has an entry for each producer that has a marker in the object, in offset order.
 	FirstMarkers []FirstMarker
 	Summary
+
+	// unlisted is the outcome of a transaction from an earlier object that none of the lists has. It is StillOpen, unless the index was
+	// converted from a format that lists only some of the markers. See decodeEarlierIndex.
+	unlisted Outcome
 }
 
 // A Summary is the part of an Index that has a fixed size.
@@ -111,10 +115,53 @@ func (o Object) ReadWhole(ctx context.Context, store bucket.Store, data []byte) 
 	return index, nil
 }
 
-// decodeIndex verifies and decodes the object's index. readTail returns the last size bytes of the object. It is called with at most
-// guessedSize, and a second time if the index is larger.
+// decodeIndex verifies and decodes the object's index. readTail returns the last size bytes of the object. It is first called with at most
+// guessedSize, and again if the index is larger. An object does not name its format, but only the right one has a valid checksum.
 func (o Object) decodeIndex(guessedSize int64, readTail func(size int64) ([]byte, error)) (*Index, error) {
+	var tail []byte
+	readOnce := func(size int64) ([]byte, error) {
+		if int64(len(tail)) < size {
+			longer, err := readTail(size)
+			if err != nil {
+				return nil, err
+			}
+			tail = longer
+		}
+		return tail[int64(len(tail))-size:], nil
+	}
+	x, err := o.decodeCurrentIndex(guessedSize, readOnce)
+	if corrupt, ok := errors.AsType[*CorruptError](err); !ok || corrupt.IsMissing() {
+		return x, err
+	}
+	x, earlierErr := o.decodeEarlierIndex(guessedSize, readOnce)
+	if IsCorrupt(earlierErr) {
+		return nil, err
+	}
+	return x, earlierErr
+}
+
+// decodeCurrentIndex is decodeIndex for the format that EncodeIndex writes.
+func (o Object) decodeCurrentIndex(guessedSize int64, readTail func(size int64) ([]byte, error)) (*Index, error) {
 	var t trailer
+	data, err := o.readVerifiedIndex(&t, guessedSize, readTail)
+	if err != nil {
+		return nil, err
+	}
+	x := &Index{
+		Blocks: make([]Block, t.Blocks), Aborted: make([]Transaction, t.Aborted), Open: make([]Transaction, t.Open),
+		FirstMarkers: make([]FirstMarker, t.FirstMarkers), Summary: t.Summary,
+	}
+	r := bytes.NewReader(data)
+	for _, list := range []any{x.Blocks, x.Aborted, x.Open, x.FirstMarkers} {
+		if err := binary.Read(r, binary.BigEndian, list); err != nil {
+			return nil, err
+		}
+	}
+	return x, nil
+}
+
+// readVerifiedIndex decodes the object's trailer into t, which must point to a zero value, and returns the bytes of the whole index.
+func (o Object) readVerifiedIndex(t interface{ indexSize() int64 }, guessedSize int64, readTail func(size int64) ([]byte, error)) ([]byte, error) {
 	fixedSize := t.indexSize() // An index with empty lists consists of the trailer and the checksum.
 	if o.Size < fixedSize {
 		return nil, o.corruptf("is corrupt: its %d bytes are too few for an index", o.Size)
@@ -123,30 +170,18 @@ func (o Object) decodeIndex(guessedSize int64, readTail func(size int64) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	_, _ = binary.Decode(data[len(data)-int(fixedSize):], binary.BigEndian, &t) // Decode fails only if the data is too short.
-	switch size := t.indexSize(); {
-	case size > o.Size:
+	_, _ = binary.Decode(data[len(data)-int(fixedSize):], binary.BigEndian, t) // Decode fails only if the data is too short.
+	if t.indexSize() > o.Size {
 		return nil, o.corruptf("is corrupt: its index has a wrong size, which exceeds that of the object")
-	case size > int64(len(data)):
-		if data, err = readTail(size); err != nil {
-			return nil, err
-		}
-	default:
-		data = data[len(data)-int(size):]
+	}
+	if data, err = readTail(t.indexSize()); err != nil {
+		return nil, err
 	}
 	at := len(data) - checksumSize
 	if binary.BigEndian.Uint64(data[at:]) != o.indexChecksum(data[:at]) {
 		return nil, o.corruptf("is corrupt: its index has a wrong checksum")
 	}
-
-	x := &Index{make([]Block, t.Blocks), make([]Transaction, t.Aborted), make([]Transaction, t.Open), make([]FirstMarker, t.FirstMarkers), t.Summary}
-	r := bytes.NewReader(data)
-	for _, list := range []any{x.Blocks, x.Aborted, x.Open, x.FirstMarkers} {
-		if err := binary.Read(r, binary.BigEndian, list); err != nil {
-			return nil, err
-		}
-	}
-	return x, nil
+	return data, nil
 }
 
 // readTail fills data with the last bytes of the object.

@@ -19,6 +19,8 @@ type Transaction struct {
 	First, Last int64
 }
 
+func compareFirst(a, b Transaction) int { return cmp.Compare(a.First, b.First) }
+
 // A FirstMarker is the first marker that a producer has in an object. It ends the producer's transaction that was open at the object's
 // first offset, if there was one.
 type FirstMarker struct {
@@ -92,7 +94,7 @@ func (t *TransactionTracker) trackBatch(b record.Batch) error {
 // Fill sets the transactions and markers of the object's index.
 func (t *TransactionTracker) Fill(x *Index) {
 	x.Aborted = t.aborted
-	x.Open = slices.SortedFunc(maps.Values(t.open), func(a, b Transaction) int { return cmp.Compare(a.First, b.First) })
+	x.Open = slices.SortedFunc(maps.Values(t.open), compareFirst)
 	x.FirstMarkers = slices.SortedFunc(maps.Values(t.firstMarkers), func(a, b FirstMarker) int { return cmp.Compare(a.Offset, b.Offset) })
 }
 
@@ -111,13 +113,18 @@ const (
 func (x *Index) Decide(t Transaction, first int64) (_ Outcome, marker int64) {
 	if t.First < first {
 		// The marker decides, even if the object is a replacement whose writer did not know the transaction.
+		isContinued := func(open Transaction) bool { return open.ProducerID == t.ProducerID && open.First < first }
 		switch i := slices.IndexFunc(x.FirstMarkers, func(m FirstMarker) bool { return m.ProducerID == t.ProducerID }); {
-		case i < 0:
-			return StillOpen, 0
-		case x.FirstMarkers[i].IsAbort:
+		case i >= 0 && x.FirstMarkers[i].IsAbort:
 			return Aborted, x.FirstMarkers[i].Offset
+		case i >= 0:
+			return Committed, 0
+		case slices.ContainsFunc(x.Open, isContinued):
+			return StillOpen, 0
+		case x.unlisted == Aborted: // The marker was lost.
+			return Aborted, first
 		}
-		return Committed, 0
+		return x.unlisted, 0
 	}
 
 	// The objects overlap after a repair, and this one has the transaction from its beginning.

@@ -36,8 +36,9 @@ func (r *Restorer) List(ctx context.Context) (*protocol.ListBackupResponse, erro
 	if len(own.Checkpoints) == 0 { // A clone of this cluster has written all of them, which the status reports.
 		return res, nil
 	}
+	isExact := own.FindExact(ctx)
 	for _, n := range slices.Backward(own.Checkpoints) {
-		res.Checkpoints = append(res.Checkpoints, describeName(n))
+		res.Checkpoints = append(res.Checkpoints, protocol.ListedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: !isExact(n)})
 	}
 	newest, err := own.Read(ctx, archive.AnyNumber, archive.AnyTime)
 	if err != nil {

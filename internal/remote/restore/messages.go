@@ -31,10 +31,6 @@ const (
 	stateRestored  = "restored"  // The restore is done. A repeated request also returns this state.
 )
 
-func describeName(n archive.Name) protocol.ListedCheckpoint {
-	return protocol.ListedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: n.IsInexact}
-}
-
 // describeVersion returns the entry of a response for a topic of the backup, which has the given name in this cluster.
 func describeVersion(v archive.TopicVersion, name, state string) restoredTopic {
 	t := restoredTopic{

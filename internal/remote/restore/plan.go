@@ -29,9 +29,9 @@ type plan struct {
 	backupID string
 	// checkpoint is the chosen checkpoint. A topic that was deleted before it comes from an earlier one; see target.version.
 	checkpoint *archive.Checkpoint
-	// checkpoints has all checkpoints of the chosen backup, oldest first.
-	checkpoints []archive.Name
-	targets     []*target
+	// backup is the chosen backup.
+	backup  *archive.Backup
+	targets []*target
 	// settings has the records of the ACLs, quotas and group configs to create.
 	settings []metadata.Record
 
@@ -93,7 +93,7 @@ func (r *Restorer) Restore(ctx context.Context, req *Request) (*Result, error) {
 	p.checkSpace(ctx)
 	p.planSettings()
 	p.planApplications(ctx)
-	p.suggestExactCheckpoint()
+	p.suggestExactCheckpoint(ctx)
 	if p.restoresAll() && len(p.targets) == 0 && len(p.settings) == 0 {
 		p.blockers.Add("backup "+p.backupID, "the checkpoint has no topics: see "+p.formatCommand("list"))
 	}
@@ -169,15 +169,16 @@ func (p *plan) add(v archive.TopicVersion) {
 }
 
 // suggestExactCheckpoint notes the last exact checkpoint, if the request restores an inexact topic from the chosen one.
-func (p *plan) suggestExactCheckpoint() {
+func (p *plan) suggestExactCheckpoint(ctx context.Context) {
 	isAffected := func(t *target) bool {
 		return t.State == stateNew && t.Inexact != "" && t.version.Checkpoint == p.checkpoint
 	}
 	if !slices.ContainsFunc(p.targets, isAffected) {
 		return
 	}
-	for _, n := range slices.Backward(p.checkpoints) {
-		if n.Number < p.checkpoint.Name.Number && !n.IsInexact {
+	isExact := p.backup.FindExact(ctx)
+	for _, n := range slices.Backward(p.backup.Checkpoints) {
+		if n.Number < p.checkpoint.Name.Number && isExact(n) {
 			p.note("the last exact checkpoint is from %s; --at %d selects it", n.FormatTime(), n.Number)
 			return
 		}

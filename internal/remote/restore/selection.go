@@ -31,7 +31,7 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		return err
 	}
 	p.backupID = backup.ID
-	p.checkpoints = backup.Checkpoints
+	p.backup = backup
 
 	if p.restoresAll() {
 		p.selectAll(ctx, backup)

@@ -253,9 +253,24 @@ func (w *chainWriter) chainID() archive.ChainID {
 
 // uploadNext writes an object that continues w.chain with records below the offset until.
 func (w *chainWriter) uploadNext(ctx context.Context, log *commitlog.Log, until record.Offset) (*logObject, error) {
-	o, err := w.objects.planObject(ctx, w.chainID(), w.chain, log, until)
+	after, err := w.readChainWithOpen(ctx)
+	if err != nil {
+		return nil, err
+	}
+	o, err := w.objects.planObject(ctx, w.chainID(), after, log, until)
 	if err != nil {
 		return nil, err
 	}
 	return o, w.objects.upload(ctx, o)
+}
+
+// readChainWithOpen returns w.chain with its open transactions, and fails like archive.Chain.ReadOpen.
+func (w *chainWriter) readChainWithOpen(ctx context.Context) (archive.Chain, error) {
+	store, err := w.opts.Buckets.Own()
+	if err != nil {
+		return archive.Chain{}, err
+	}
+	position := w.chain
+	position.Open, err = w.chain.ReadOpen(ctx, store, w.chainID(), w.opts.Store.Image().Backup().Predecessors)
+	return position, err
 }

@@ -35,6 +35,8 @@ const (
 	reasonOutgrewLog newChainReason = "the backup has grown to twice the size of the compacted log"
 	// reasonErasedValues matters only to tiered storage. Its consumers read the chain, and must not see more than the log shows them.
 	reasonErasedValues newChainReason = "the topic is being tiered, and its backup may have values that compaction has removed"
+	// reasonLacksIndexes ensures that every chain that is continued can become tiered.
+	reasonLacksIndexes newChainReason = "an earlier version has uploaded the partition without indexes"
 )
 
 // minExcessBytes is how much a chain must exceed twice the size of a compacted log for reasonOutgrewLog. It keeps a small log from
@@ -88,6 +90,8 @@ func (w *chainWriter) decideNewChain(committed archive.Progress, log *commitlog.
 		return reasonMissingObject
 	case errors.Is(unusable, archive.ErrChainExcluded):
 		return reasonWasExcluded
+	case chain.LacksIndexes():
+		return reasonLacksIndexes
 	case logStart > chain.End:
 		return reasonDeletedBeforeUpload
 	case int64(log.End()) < chain.End:

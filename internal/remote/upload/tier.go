@@ -183,7 +183,11 @@ func (w *chainWriter) closeGap(ctx context.Context, logStart record.Offset) (arc
 		return link, nil
 	}
 
-	if link, err = archive.WriteGap(ctx, store, w.chainID(), w.chain, w.chain.Open.Items(), int64(logStart), w.opts.NewNonce()); err != nil {
+	after, err := w.readChainWithOpen(ctx)
+	if err != nil {
+		return archive.Link{}, err
+	}
+	if link, err = archive.WriteGap(ctx, store, w.chainID(), after, after.Open.Items(), int64(logStart), w.opts.NewNonce()); err != nil {
 		return archive.Link{}, err
 	}
 	w.opts.Logger.Error("records were lost before their upload; tiered storage continues after them",

@@ -79,7 +79,7 @@ func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.
 				report(i, index, err)
 				for _, o := range objects {
 					downloads.Go(func() error {
-						report(i, index, verifyObject(ctx, store, o, p))
+						report(i, index, verifyObject(ctx, store, o, !partition.LacksIndexes, p))
 						return nil
 					})
 				}
@@ -95,10 +95,12 @@ func VerifyVersions(ctx context.Context, store bucket.Store, versions []archive.
 	return problems, context.Cause(ctx)
 }
 
-// verifyObject downloads an object, and verifies the checksums of its index, its blocks and its batches.
-func verifyObject(ctx context.Context, store bucket.Store, o archive.Object, p *Progress) error {
-	if _, err := o.ReadIndex(ctx, store); err != nil {
-		return err
+// verifyObject downloads an object, and verifies the checksums of its blocks, its batches and, if it must have one, its index.
+func verifyObject(ctx context.Context, store bucket.Store, o archive.Object, hasIndex bool, p *Progress) error {
+	if hasIndex {
+		if _, err := o.ReadIndex(ctx, store); err != nil {
+			return err
+		}
 	}
 	return new(archive.Reader).Read(ctx, store, []archive.Object{o}, func(batches []byte) error {
 		p.Done.Add(int64(len(batches)))
