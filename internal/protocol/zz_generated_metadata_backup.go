@@ -236,7 +236,7 @@ func (m *BackupRecordLateTopic) decode(d *Decoder, _ int16) {
 }
 
 // ArchiveRecord is the metadata record of type 110, versions 2, flexible 0+.
-// How much of a partition the bucket has; see archive.Progress. Versions 0 and 1 were never released.
+// How much of a partition the bucket has; see archive.Progress. Version 0 is converted when it is read.
 type ArchiveRecord struct {
 	TopicId   UUID  // v0+
 	Partition int32 // v0+
@@ -397,7 +397,7 @@ func (m *ArchiveRecordEviction) decode(d *Decoder, _ int16) {
 }
 
 // RestoreRecord is the metadata record of type 111, versions 2, flexible 0+.
-// The state and the source of a topic's restore. Versions 0 and 1 were never released.
+// The state and the source of a topic's restore. Version 0 is converted when it is read.
 type RestoreRecord struct {
 	// The local topic that receives the records.
 	TopicId UUID // v0+

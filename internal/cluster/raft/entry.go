@@ -30,11 +30,14 @@ func encodeEntry(term uint64, recs []metadata.Record) []byte {
 
 // ErrUnsupportedFormat is returned for data that has a valid checksum but cannot be decoded. Skipping it would lose
 // metadata, so the node stops and leaves the directory unchanged.
-var ErrUnsupportedFormat = errors.New(
-	"unsupported metadata log format: it was written by a newer version of jocko; restart with that version (no data is lost)")
+var ErrUnsupportedFormat = errors.New("unsupported metadata log format")
 
 func unsupportedFormat(what string, err error) error {
-	return fmt.Errorf("%s: %w: %w", what, err, ErrUnsupportedFormat)
+	writer := "a newer version of jocko"
+	if errors.Is(err, protocol.ErrRetiredVersion) {
+		writer = "a development build of jocko that is too old"
+	}
+	return fmt.Errorf("%s: %w: %w: it was written by %s; restart with that version (no data is lost)", what, err, ErrUnsupportedFormat, writer)
 }
 
 // decodeTerm returns the term in which an entry was proposed, and a decoder for decodeRecords.
@@ -71,7 +74,7 @@ func entryName(l *hraft.Log) string { return fmt.Sprintf("entry %d", l.Index) }
 // recordsOf decodes n records, which must consume the rest of d.
 func recordsOf(d *protocol.Decoder, n uint32) (recs []metadata.Record, err error) {
 	for range n {
-		r, err := protocol.DecodeRecord(d)
+		r, err := protocol.DecodeStoredRecord(d)
 		if err != nil {
 			return nil, err
 		}

@@ -285,3 +285,13 @@ func settingsOf(f Inspection) (out []string) {
 	slices.Sort(out)
 	return out
 }
+
+func TestUnsupportedEntryNamesItsWriter(t *testing.T) {
+	for records, want := range map[string]string{"01 6e 01": "a development build of jocko that is too old", "01 6e 03": "a newer version"} {
+		l := &hraft.Log{Index: 1, Term: 1, Data: append(entryHeader(1, 1), raw(t, records)...)}
+		err, _ := newFSM(metadata.NewStore()).Apply(l).(error)
+		if !errors.Is(err, ErrUnsupportedFormat) || !strings.Contains(err.Error(), "written by "+want) {
+			t.Errorf("%s: got the error %v, want one about %s", records, err, want)
+		}
+	}
+}

@@ -219,7 +219,7 @@ var storageFixes = []struct {
 		regexp.MustCompile(`was removed while`),
 		"Put the directory back if you can, and restart the broker. Without it or another replica, then run `jocko partition recover`.",
 	},
-	{regexp.MustCompile(`written by a newer version`), "Start the version of Jocko that has last used these files."},
+	{regexp.MustCompile(`written by a (newer version|development build)`), "Start the version of Jocko that has last used these files."},
 }
 
 // findStorageFix returns the remedy for the error of all subjects of a storage fault, or "" if none applies.
