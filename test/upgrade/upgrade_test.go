@@ -1,12 +1,14 @@
 // Package upgrade_test starts the current code on a data directory of each release.
 //
 // A fixture is a pair of files in testdata: VERSION.tar.gz has the log directory of a standalone broker, and
-// VERSION.txt what a client saw before that broker shut down. From jocko.version 8 on, VERSION.bucket.tgz has its online backup,
-// and the only copy of a tiered topic. Never change a fixture after its release.
+// VERSION.txt what a client saw before that broker shut down. From jocko.version 7 on, VERSION.bucket.tgz has its online backup
+// and, from level 8 on, the only copy of a tiered topic. A fixture of a format that no release wrote is named after its commit. Never
+// change a fixture after its release.
 package upgrade_test
 
 import (
 	"archive/tar"
+	"bytes"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -71,6 +73,7 @@ func checkFixture(t *testing.T, name string) {
 	if err := extract(name+bucketSuffix, bucket); !errors.Is(err, os.ErrNotExist) {
 		must(t, err)
 		opts = append(opts, withBackup(bucket))
+		want = bytes.Replace(want, []byte("jocko.version=7"), []byte("jocko.version=8"), 1) // a backup that continues needs level 8
 	}
 	b := startBroker(t, dir, opts...)
 	b.wantContents(string(want))
@@ -89,8 +92,10 @@ func checkFixture(t *testing.T, name string) {
 const bucketSuffix = ".bucket.tgz"
 
 func withBackup(dir string) jockotest.Option {
-	return jockotest.Config("remote.storage.url", "file:///"+strings.TrimPrefix(filepath.ToSlash(dir), "/"))
+	return jockotest.Config("remote.storage.url", formatURL(dir))
 }
+
+func formatURL(dir string) string { return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/") }
 
 // checkBackup restores from the fixture's online backup and continues it, or begins one if the fixture has none.
 func checkBackup(t *testing.T, bucket, dir string) {
