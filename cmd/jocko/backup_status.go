@@ -17,7 +17,7 @@ func newBackupStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the online backup's age and cost, and running restores",
-		Long: `Show the state of the online backup (off, starting, ok or failing), and the restores in progress.
+		Long: `Show the state of the online backup (off, starting, ok, retrying or failing), and the restores in progress.
 
 Age is how far the most outdated partition's backup is behind, so a restore may lack the records of
 that much time. A topic's upload is overdue, or late, if one of its partitions was not completely

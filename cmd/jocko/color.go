@@ -95,7 +95,7 @@ var stateStyles = map[string]style{
 	"under-replicated": styleWarning, "reassigning": styleWarning, "unknown": styleWarning, "warning": styleWarning,
 	"preparingrebalance": styleWarning, "completingrebalance": styleWarning, "assigning": styleWarning,
 	"degraded": styleWarning, "reconciling": styleWarning, "notready": styleWarning, "maintenance": styleWarning, "decommissioning": styleWarning,
-	"waiting": styleWarning, "paused": styleWarning, "promoting": styleWarning,
+	"waiting": styleWarning, "paused": styleWarning, "promoting": styleWarning, "retrying": styleWarning,
 
 	"offline": styleBad, "under-min-isr": styleBad, "no leader": styleBad, "unavailable": styleBad, "fenced": styleBad,
 	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "failing": styleBad, "kept": styleBad,

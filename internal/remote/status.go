@@ -2,7 +2,9 @@ package remote
 
 import (
 	"context"
+	"slices"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/remote/checkpoint"
@@ -10,10 +12,20 @@ import (
 
 // Describe returns the status of the backup, of the restores in progress and of the named topics. It waits for a few seconds at most.
 func (s *Storage) Describe(ctx context.Context, topics []string) checkpoint.Status {
+	s.checkpointer.Probe(ctx, len(topics) > 0)
 	img := s.opts.Store.Image()
-	status := s.checkpointer.DescribeWithLosses(img)
+	status := s.describeBackup(img)
 	status.Restores = s.restorer.Describe(ctx, img, topics)
 	s.checkpointer.DescribeTopics(img, topics, &status)
+	return status
+}
+
+// describeBackup returns the status of the backup, which is not ok while this broker cannot upload or read tiered records. It does not block.
+func (s *Storage) describeBackup(img *metadata.Image) checkpoint.Status {
+	status := s.checkpointer.DescribeWithLosses(img)
+	if problems := slices.Concat(s.uploader.ListReadProblems(), s.uploader.ListUploadProblems()); len(problems) > 0 {
+		checkpoint.AddProblem(&status, problems[0])
+	}
 	return status
 }
 
@@ -41,7 +53,7 @@ func (s *Storage) Collect(emit metrics.Emit) {
 	if s.opts.URL == "" {
 		return
 	}
-	status := s.checkpointer.DescribeWithLosses(s.opts.Store.Image())
+	status := s.describeBackup(s.opts.Store.Image())
 	emit(metrics.BackupAge, float64(status.AgeMs)/1000)
 	emit(metrics.BackupOK, metrics.Bool(status.State == checkpoint.StateOK))
 	emit(metrics.BackupFailing, metrics.Bool(status.State == checkpoint.StateFailing))

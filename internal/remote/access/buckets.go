@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -35,6 +36,8 @@ type Buckets struct {
 	opts Options
 	// own caches the result of Own.
 	own atomic.Pointer[bucket.Store]
+	// observer sees the requests to own.
+	observer bucket.Observer
 }
 
 // NewBuckets returns Buckets that has opened nothing yet.
@@ -50,10 +53,13 @@ func (b *Buckets) Own() (bucket.Store, error) {
 		if err != nil {
 			return nil, err
 		}
-		b.own.CompareAndSwap(nil, &store)
+		b.own.CompareAndSwap(nil, new(b.observer.Observe(store)))
 	}
 	return *b.own.Load(), nil
 }
+
+// FindFailure is bucket.Observer.FindFailure for the store that Own returns.
+func (b *Buckets) FindFailure(after time.Time) error { return b.observer.FindFailure(after) }
 
 // CreateOwn returns a new store for remote.storage.url, and creates the directory of a file URL. It fails like Own.
 func (b *Buckets) CreateOwn() (bucket.Store, error) { return b.openOwn(createMissingDir) }

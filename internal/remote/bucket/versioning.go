@@ -8,6 +8,9 @@ import (
 // IsVersioned reports whether the last deletion through a store has only hidden its object behind a delete marker. isKnown is false if
 // the store has deleted nothing from an S3 bucket yet. IsVersioned sends no request.
 func IsVersioned(store Store) (isVersioned, isKnown bool) {
+	if observed, isObserved := store.(observedStore); isObserved {
+		store = observed.Store
+	}
 	s, isS3 := store.(*s3Store)
 	if !isS3 {
 		return false, false

@@ -25,6 +25,7 @@ import (
 type Checkpointer struct {
 	opts      *Options
 	collector *collector
+	prober    prober
 	// waitingOperators counts the `jocko backup checkpoint` commands that wait for a round. While there is one, rounds are not
 	// deferred, and wait only briefly for uploads.
 	waitingOperators atomic.Int32
@@ -101,6 +102,7 @@ const (
 	roundRetry              roundReason = "the last round failed or was deferred"
 	roundAfterFailedCommand roundReason = "the round that an operator requested has failed"
 	roundAfterConfigChange  roundReason = "backup.interval.ms or backup.retention.ms has changed"
+	roundAfterCollection    roundReason = "a collection has found a change in the bucket's objects"
 	roundAfterInterval      roundReason = "the interval has passed"
 )
 
@@ -113,6 +115,7 @@ func (c *Checkpointer) runSchedule(ctx context.Context) {
 		if !c.opts.isController() {
 			last.beganAt = time.Time{}
 			c.failure.Update(nil)
+			c.collector.lastRead.Store(nil) // Another controller's collections may supersede it.
 			timing.Sleep(ctx, pollPeriod)
 			continue
 		}
@@ -143,6 +146,8 @@ func (c *Checkpointer) decideNextRound(last scheduledRound) (wait time.Duration,
 	switch {
 	case last.beganAt.IsZero():
 		return 0, roundOfNewController
+	case c.collector.needsRound.Load() && lastErr == nil: // After a failed round, the backoff still applies.
+		return 0, roundAfterCollection
 	case last.needsRetry:
 		return min(last.retryDelay, c.opts.interval()) - time.Since(last.beganAt), roundRetry
 	case lastErr != nil: // The last scheduled round succeeded, so this error is from an operator's round.
@@ -160,6 +165,7 @@ func (c *Checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 	}
 	defer c.lock.Release(1)
 
+	c.collector.needsRound.Store(false)
 	r := c.newRound()
 	c.current.Store(r)
 	defer c.current.Store(nil)

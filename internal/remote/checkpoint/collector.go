@@ -18,13 +18,14 @@ import (
 )
 
 // A collector deletes what the backup no longer needs (rule 6 of decision 0079). Nothing else deletes from the bucket. A collection
-// runs on the active controller's node, only after a round has confirmed that this cluster is the backup's only writer. It has three steps:
+// runs on the active controller's node, only after a round has confirmed that this cluster is the backup's only writer. It has four steps:
 //
 //  1. expireCheckpoints deletes the checkpoints that are older than backup.retention.ms. This step comes first, so that an
 //     interrupted collection leaves no checkpoint without its objects.
 //  2. A sweep lists all objects, and deletes those that archive.SelectGarbage selects for the oldest remaining checkpoint.
 //  3. updateBrokenStates uses the same listing to find the committed chains that have lost an object, and releasePredecessors to find
 //     the predecessors that are no longer needed.
+//  4. readBack downloads a sample of the listed objects, to find those that are corrupt or archived.
 type collector struct {
 	opts *Options
 	// due wakes run. newest is the checkpoint from which that collection measures the ages of the others.
@@ -37,7 +38,14 @@ type collector struct {
 	oldestRetained atomic.Pointer[archive.Name]
 	// released has the predecessors that the last collection found to be unneeded, or is nil. The next round drops them.
 	released atomic.Pointer[release]
-	failure  failure.Tracker
+	// lastRead is the result of the last readBack since this node became the active controller, or nil.
+	lastRead atomic.Pointer[readResult]
+	// needsRound means that a collection has found something that should not wait for the next interval: a chain to upload again, or a
+	// change of the status.
+	needsRound atomic.Bool
+	// budget belongs to run.
+	budget  sampleBudget
+	failure failure.Tracker
 }
 
 // request makes the next round begin a collection.
@@ -70,7 +78,12 @@ func (c *collector) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		err := c.collect(ctx, *c.newest.Load())
+		newest := *c.newest.Load()
+		err := c.collect(ctx, newest)
+		if bucket.IsArchived(err) { // The collection could not read the oldest checkpoint.
+			_, keys := c.findReadProblem(c.opts.Store.Image().Backup())
+			c.publish(&readResult{backup: newest.Backup, problem: describeArchived("the oldest checkpoint is"), keys: keys})
+		}
 		if err != nil {
 			c.request()
 		}
@@ -80,7 +93,7 @@ func (c *collector) run(ctx context.Context) {
 	}
 }
 
-// collect runs the three steps of one collection. It is safe to stop at any error, because the next collection starts over.
+// collect runs the four steps of one collection. It is safe to stop at any error, because the next collection starts over.
 func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	store, err := c.opts.Buckets.Own()
 	if err != nil {
@@ -107,13 +120,21 @@ func (c *collector) collect(ctx context.Context, newest archive.Name) error {
 	if s.img.Backup().Id != newest.Backup { // The operator has reset the backup, and the old one must stay as it is.
 		return nil
 	}
+	_, suspectedKeys := c.findReadProblem(s.img.Backup())
+	s.sample = newSample(newest.Nonce, suspectedKeys)
 	if err := s.run(ctx); err != nil {
 		return err
 	}
 	if err := c.updateBrokenStates(ctx, s); err != nil {
 		return fmt.Errorf("the check for missing objects has failed: %w", err)
 	}
-	return c.releasePredecessors(ctx, s)
+	if err := c.releasePredecessors(ctx, s); err != nil {
+		return err
+	}
+	if err := c.readBack(ctx, s, newest); err != nil {
+		return fmt.Errorf("the check for corrupt objects has failed: %w", err)
+	}
+	return nil
 }
 
 // expireCheckpoints deletes the checkpoints that are older than backup.retention.ms by archive.Name.ClockMs, and returns the
@@ -179,6 +200,7 @@ type sweep struct {
 	isNeeded map[string]bool
 	// garbage has the keys that wait for their deletion.
 	garbage []string
+	sample  *sample
 }
 
 // A position is a chain of a partition at one time.
@@ -204,6 +226,7 @@ func (s *sweep) run(ctx context.Context) error {
 			ofChain = ofChain[:0]
 		}
 		ofChain = append(ofChain, o)
+		s.sample.addListed(o, entry.StorageClass)
 		if len(s.garbage) >= keysPerDeletion {
 			if err := transfer.ForEach(ctx, s.garbage, s.store.Delete); err != nil {
 				return err
@@ -217,7 +240,7 @@ func (s *sweep) run(ctx context.Context) error {
 	return transfer.ForEach(ctx, s.garbage, s.store.Delete)
 }
 
-// examine updates holes and garbage with all listed objects of one chain.
+// examine updates holes, garbage and the sample with all listed objects of one chain.
 func (s *sweep) examine(listed []archive.Object) {
 	id := listed[0].Chain
 	partition := partitionID{TopicId: id.Topic, Partition: id.Partition}
@@ -227,6 +250,7 @@ func (s *sweep) examine(listed []archive.Object) {
 		s.holes[position{partition, committed}] = holes
 		for _, o := range objects {
 			isCommitted[o] = true
+			s.sample.addCommitted(o)
 		}
 	}
 
@@ -235,15 +259,17 @@ func (s *sweep) examine(listed []archive.Object) {
 		_, s.holes[position{partition, *oldest}] = oldest.Survey(id, listed)
 	}
 
-	if slices.Contains(s.oldest.Spared, archive.TopicID{UUID: id.Topic}) {
-		return
+	var garbage []archive.Object
+	if !slices.Contains(s.oldest.Spared, archive.TopicID{UUID: id.Topic}) {
+		garbage = archive.SelectGarbage(id, listed, oldest, s.oldest.MetadataIndex)
 	}
-	for _, o := range archive.SelectGarbage(id, listed, oldest, s.oldest.MetadataIndex) {
+	for _, o := range garbage {
 		// SelectGarbage selects a committed object only after a repair, or if a clone of this cluster wrote the oldest checkpoint.
 		if !isCommitted[o] {
 			s.garbage = append(s.garbage, o.Key())
 		}
 	}
+	s.sample.endChain(garbage)
 }
 
 // findOldestPosition returns a partition's position in the oldest checkpoint, or nil if that checkpoint lacks the partition.
@@ -322,16 +348,29 @@ func (c *collector) updateBrokenStates(ctx context.Context, s *sweep) error {
 		}
 	}
 
-	err := remotemeta.CommitEach(ctx, c.opts.Controller, changes, func(img *metadata.Image, check chainCheck) []metadata.Record {
+	err := c.commitChecks(ctx, changes)
+	if err == nil && len(brokenNames) > 0 {
+		c.opts.Logger.Warn("objects of the backup are missing; uploading their partitions again",
+			"partitions", health.Abbreviate(brokenNames, failure.MaxNames))
+	}
+	return err
+}
+
+// commitChecks commits the states that the checks lead to. The next round then begins at once if it has a partition to upload again.
+func (c *collector) commitChecks(ctx context.Context, checks []chainCheck) error {
+	var hasBroken atomic.Bool
+	err := remotemeta.CommitEach(ctx, c.opts.Controller, checks, func(img *metadata.Image, check chainCheck) []metadata.Record {
 		next, hasChanged := check.apply(remotemeta.FindProgress(img, check.partition)) // The position may have advanced since the sweep began.
 		if !hasChanged {
 			return nil
 		}
+		if next.State == archive.StateBroken {
+			hasBroken.Store(true)
+		}
 		return remotemeta.RecordProgress(check.partition, next)
 	})
-	if err == nil && len(brokenNames) > 0 {
-		c.opts.Logger.Warn("objects of the backup are missing; uploading their partitions again",
-			"partitions", health.Abbreviate(brokenNames, failure.MaxNames))
+	if hasBroken.Load() {
+		c.needsRound.Store(true)
 	}
 	return err
 }

@@ -231,6 +231,7 @@ func (r *round) summarize() protocol.BackupRecord {
 	period := max(c.Name.Time.Sub(r.previous.Name.Time), r.opts.interval())
 	s.RequestsPerMonth = (r.objectCount + ownRequests) * int64(month/period)
 
+	s.ReadProblem, s.UnreadableKeys = r.collector.findReadProblem(&r.backup)
 	s.IsVersioned = r.backup.IsVersioned
 	if isVersioned, isKnown := bucket.IsVersioned(r.store); isKnown { // This node has tested the listing, or has collected garbage.
 		s.IsVersioned = isVersioned

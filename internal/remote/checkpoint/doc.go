@@ -5,7 +5,8 @@
 //     and serves `jocko backup checkpoint`, `reset` and `expire`.
 //   - A round takes a cut, has the leaders upload up to that cut, commits their positions, and writes a checkpoint.
 //   - A cut has the positions of all partitions and groups at one moment.
-//   - The collector deletes expired checkpoints, and the objects that no remaining checkpoint needs.
+//   - The collector deletes expired checkpoints, and the objects that no remaining checkpoint needs. It also finds the objects that are
+//     missing, and reads a sample back to find those that are corrupt or archived.
 //
 // Package upload has the leaders' side of a round, and package archive defines what a checkpoint contains.
 //
@@ -13,5 +14,6 @@
 //
 //   - A checkpoint has nothing that happened after its time. Its topics are from one moment, except those that it marks as inexact.
 //   - A checkpoint is claimed in the metadata log before it is written.
-//   - Only the collector deletes from the bucket, and it deletes nothing that a retained or future checkpoint needs.
+//   - Only the collector deletes from the bucket, and it deletes nothing that a retained or future checkpoint needs, except a corrupt
+//     object whose records a replica has.
 package checkpoint

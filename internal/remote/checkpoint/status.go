@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/remote/access"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 	"github.com/travisjeffery/jocko/internal/remote/failure"
@@ -19,10 +20,15 @@ import (
 
 // These are the values of Status.State.
 const (
-	StateOff      = "off"
+	StateOff = "off"
+	// StateStarting means that the backup has no complete checkpoint yet.
 	StateStarting = "starting"
-	StateOK       = "ok"
-	StateFailing  = "failing"
+	// StateOK means that nothing is known that would keep a restore, or the next checkpoint, from working.
+	StateOK = "ok"
+	// StateRetrying means that the backup has a problem that retries may end. It raises no alert.
+	StateRetrying = "retrying"
+	// StateFailing means that the backup is outdated, or needs an operator.
+	StateFailing = "failing"
 )
 
 // minAlertAge is the lowest age at which a backup counts as outdated, so that a failover raises no alert if the interval is
@@ -55,7 +61,7 @@ func (c *Checkpointer) Describe(img *metadata.Image) Status {
 	if isInGrace(r, c.opts.Now()) {
 		s.GraceRetentionMs, s.GraceUntilMs = r.GraceRetentionMs, r.GraceUntilMs
 	}
-	s.Problem = r.Problem
+	s.Problem = cmp.Or(r.ReadProblem, r.Problem)
 	s.Checkpoint = max(r.WrittenNumber, 0)
 	s.CheckpointMs = r.TimeMs
 	s.AgeMs = age.Milliseconds()
@@ -79,45 +85,74 @@ func (c *Checkpointer) Describe(img *metadata.Image) Status {
 	return s
 }
 
-// DescribeWithLosses is Describe for the status and the metrics, in which the backup also fails while it lacks tiered records. The
-// health report has a cause of its own for that.
+// DescribeWithLosses is Describe for the status and the metrics. It adds what the health report omits or has another cause for: the
+// partitions that lack objects, and this node's failed requests to the bucket.
 func (c *Checkpointer) DescribeWithLosses(img *metadata.Image) Status {
 	s := c.Describe(img)
-	var names []string
-	for r := range img.Archives() {
-		if archive.State(r.State) == archive.StateTieredBroken {
-			names = append(names, remotemeta.PartitionName(img.TopicByID(r.TopicId).Name, r.Partition))
-		}
+	if s.State == StateOff {
+		return s
 	}
-	if len(names) > 0 && s.State != StateOff {
+	if names := listPartitionsIn(img, archive.StateTieredBroken); names != "" {
 		s.State = StateFailing
-		s.Problem = cmp.Or(s.Problem, fmt.Sprintf("the bucket lacks records of %s: see `jocko cluster health`", health.Abbreviate(names, failure.MaxNames)))
+		s.Problem = cmp.Or(s.Problem, fmt.Sprintf("the bucket lacks records of %s: see `jocko cluster health`", names))
+	}
+	if names := listPartitionsIn(img, archive.StateBroken); names != "" {
+		AddProblem(&s, fmt.Sprintf("an object of %s is missing or corrupt, so a restore fails until the records have been uploaded again", names))
+	}
+	if err := c.findFailedRequest(); err != nil {
+		AddProblem(&s, fmt.Sprintf("node %d: %v", c.opts.Store.Self(), err))
 	}
 	return s
 }
 
-// chooseState returns the state of a backup that is turned on. A problem that retries may end counts only once the backup is outdated.
+// AddProblem adds a problem that retries may end to a status, unless the backup is off. An earlier problem takes precedence.
+func AddProblem(s *Status, problem string) {
+	if s.State == StateOff {
+		return
+	}
+	s.Problem = cmp.Or(s.Problem, problem)
+	if s.State == StateOK {
+		s.State = StateRetrying
+	}
+}
+
+// listPartitionsIn names the partitions that are in a state, for a message. It returns "" if there are none.
+func listPartitionsIn(img *metadata.Image, state archive.State) string {
+	var names []string
+	for r := range img.Archives() {
+		if archive.State(r.State) == state {
+			names = append(names, remotemeta.PartitionName(img.TopicByID(r.TopicId).Name, r.Partition))
+		}
+	}
+	return health.Abbreviate(names, failure.MaxNames)
+}
+
+// chooseState returns the state of a backup that is turned on. A problem that retries may end makes it fail only once it is outdated.
 func (c *Checkpointer) chooseState(r *protocol.BackupRecord, isOutdated bool) string {
 	isIncomplete := r.Problem != ""
 	isBrokerMisconfigured := isIncomplete && c.opts.IsBrokerMisconfigured()
 	isInFirstUpload := isIncomplete && slices.ContainsFunc(r.LateTopics, func(t protocol.BackupRecordLateTopic) bool { return t.CompleteMs == 0 })
 	switch {
-	case isOutdated, r.NeedsOperator, isBrokerMisconfigured:
+	case isOutdated, r.NeedsOperator, r.ReadProblem != "", isBrokerMisconfigured:
 		return StateFailing
 	case r.WrittenNumber <= archive.MarkerCheckpoint, isInFirstUpload:
 		return StateStarting
+	case isIncomplete:
+		return StateRetrying
 	}
 	return StateOK
 }
 
-// DescribeTopics adds to a status what the backup has of the named topics.
+// DescribeTopics adds to a status what the backup has of the named topics. The status must have its final state and problem.
 func (c *Checkpointer) DescribeTopics(img *metadata.Image, topics []string, s *Status) {
+	// A final checkpoint needs no earlier one, but it needs a bucket that has been written to.
+	isWorking := s.Problem == "" && (s.State == StateOK || s.State == StateStarting && img.Backup() != nil && access.IsBucketMarked(img.Backup()))
 	completeMs := make(map[string]int64)
 	for _, name := range topics {
 		t := img.Topic(name)
 		if _, isRepeated := completeMs[name]; t != nil && !isRepeated {
 			completeMs[name] = findCompleteMs(img, t)
-			if c.opts.isIncluded(img, t) && !isLate(img, t) {
+			if isWorking && c.opts.isIncluded(img, t) && !isLate(img, t) {
 				s.IncludedTopics = append(s.IncludedTopics, name)
 			}
 		}
@@ -130,7 +165,8 @@ func (c *Checkpointer) DescribeTopics(img *metadata.Image, topics []string, s *S
 func findCompleteMs(img *metadata.Image, t *metadata.Topic) int64 {
 	r := img.Backup()
 	first := remotemeta.FindProgress(img, partitionID{TopicId: t.ID, Partition: 0}) // Partition 0 is as old as the topic.
-	if first.State == archive.StateNone || first.FirstCheckpoint > r.WrittenNumber {
+	// A sample has found the unreadable objects, so those of any topic may be unreadable too.
+	if first.State == archive.StateNone || first.FirstCheckpoint > r.WrittenNumber || r.ReadProblem != "" {
 		return 0
 	}
 	for _, id := range remotemeta.ListPartitions(t) {
