@@ -283,19 +283,19 @@ func TestEarlierObjectsAreSearchedByTime(t *testing.T) {
 		})
 	}
 
-	// The first object has the first three days.
-	retention := fmt.Sprint(time.Since(day(3).Add(12 * time.Hour)).Milliseconds())
+	// The first two objects expire, by more than the slack of retention. The third has a marker from the day on which it was written.
+	retention := fmt.Sprint(time.Since(day(1).AddDate(3, 0, 0)).Milliseconds())
 	altered, err := b.admin.AlterTopicConfigs(b.ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: &retention}}, "ledger")
 	must(t, err)
 	must(t, altered[0].Err)
 	b.eventually(func() error {
 		starts, err := b.admin.ListStartOffsets(b.ctx, "ledger")
-		if start := starts["ledger"][0].Offset; err == nil && start != 3 {
-			err = fmt.Errorf("ledger starts at %d, want 3", start)
+		if start := starts["ledger"][0].Offset; err == nil && start != 4 {
+			err = fmt.Errorf("ledger starts at %d, want 4", start)
 		}
 		return err
 	})
-	b.wantLines(regexp.MustCompile(`record ledger-0@0[0-2].*\n`).ReplaceAllString(f.listing, ""), "record ledger-0")
+	b.wantLines(regexp.MustCompile(`record ledger-0@0[0-3].*\n`).ReplaceAllString(f.listing, ""), "record ledger-0")
 }
 
 func TestObjectsWithoutIndexesAreUploadedAgain(t *testing.T) {
