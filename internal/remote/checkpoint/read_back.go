@@ -93,9 +93,10 @@ func (c *collector) readBack(ctx context.Context, s *sweep, newest archive.Name)
 
 // checkObject reads a committed object. If the object is unreadable, it has the object replaced, or else adds it to the result.
 func (c *collector) checkObject(ctx context.Context, store bucket.Store, o archive.Object, result *readResult) error {
-	err := verifyObject(ctx, store, o)
+	isTiered := c.opts.Store.Image().Tier(o.Chain.Topic, o.Chain.Partition) != nil
+	err := verifyObject(ctx, store, o, isTiered)
 	if archive.IsCorrupt(err) { // The bytes may have changed only on their way here.
-		err = verifyObject(ctx, store, o)
+		err = verifyObject(ctx, store, o, isTiered)
 	}
 	corrupt, isCorrupt := errors.AsType[*archive.CorruptError](err)
 	switch {
@@ -130,12 +131,13 @@ func (c *collector) checkObject(ctx context.Context, store bucket.Store, o archi
 	return c.commitChecks(ctx, []chainCheck{{partition: id, report: lost}})
 }
 
-// verifyObject downloads an object, and verifies its blocks and its index. It fails like archive.Reader.Read.
-func verifyObject(ctx context.Context, store bucket.Store, o archive.Object) error {
-	if err := new(archive.Reader).Read(ctx, store, []archive.Object{o}, func([]byte) error { return nil }); err != nil {
-		return err
+// verifyObject downloads an object, and verifies its blocks. It verifies the index only for a tiered partition, because a restore needs
+// none, and an object of format 1 may have none. It fails like archive.Reader.Read.
+func verifyObject(ctx context.Context, store bucket.Store, o archive.Object, isTiered bool) error {
+	err := new(archive.Reader).Read(ctx, store, []archive.Object{o}, func([]byte) error { return nil })
+	if err == nil && isTiered {
+		_, err = o.ReadIndex(ctx, store)
 	}
-	_, err := o.ReadIndex(ctx, store)
 	return err
 }
 
