@@ -210,6 +210,9 @@ func (c *checkpointer) writeFileLocked(f checkpointFile, logs []*Log, version in
 	case inventory:
 		others = c.dir.listMissing()
 	}
+	if f.kind != inventory { // The inventory lists a log by its topic ID.
+		others = append(others, c.dir.listRenaming(f, logs)...)
+	}
 	last := c.written[f.kind]
 	hasOthers := len(others) > 0
 	if !hasOthers && last.offsets != nil && last.version == version && slices.Equal(last.offsets, c.offsets) {

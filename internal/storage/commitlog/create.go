@@ -177,6 +177,7 @@ func (d *Dirs) Quarantine(l *Log) error {
 
 // unregister removes a log from the set. A log with the same name but another topic ID, if any, takes its place.
 func (d *Dirs) unregister(l *Log) {
+	d.abortMove(l)
 	d.mu.Lock()
 	if d.logs[l.tp] == l {
 		d.sorted.markChanged(l.tp)
@@ -185,15 +186,22 @@ func (d *Dirs) unregister(l *Log) {
 			d.logs[l.tp], d.duplicates[l.tp] = others[0], others[1:]
 		}
 	}
+	d.mu.Unlock()
+	l.logDir().removeLog(l)
+}
+
+// abortMove ends the move of a log to another directory, if there is one.
+func (d *Dirs) abortMove(l *Log) {
+	d.mu.Lock()
 	m := d.moves[l.tp]
-	if m != nil && m.log == l {
+	isMoving := m != nil && m.log == l
+	if isMoving {
 		delete(d.moves, l.tp)
 	}
 	d.mu.Unlock()
-	if m != nil && m.log == l {
+	if isMoving {
 		m.abort()
 	}
-	l.logDir().removeLog(l)
 }
 
 // renameDirFlushLocked renames the partition directory to the given kind. All later operations on the log fail.

@@ -194,6 +194,15 @@ func (l *Log) DirID() protocol.UUID { return l.logDir().ID() }
 
 func (l *Log) logDir() *logDir { return l.currentDir.Load() }
 
+func (l *Log) currentPath() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.path
+}
+
+// IsDiskFull reports whether the log's directory rejects producers for lack of space. It does not block.
+func (l *Log) IsDiskFull() bool { return l.logDir().full.Load() }
+
 // Config returns the log's configuration.
 func (l *Log) Config() LogConfig {
 	l.mu.Lock()

@@ -68,6 +68,7 @@ type logDir struct {
 	staleEntries  map[TP]bool // partitions that have no log but may still have checkpoint entries
 	missing       map[TP]bool // the inventory entries without a log; see Dirs.HadRecords
 	future        map[TP]*Log // future logs of moves into this directory
+	renaming      map[TP]*Log // the logs that Dirs.Rename is giving these names
 	err           error
 	entryChanges  int // number of entries created or renamed in the directory
 	syncedChanges int // number of those changes that are durable
@@ -84,7 +85,7 @@ func (d *logDir) ID() protocol.UUID {
 func newLogDir(e *env, path string) *logDir {
 	d := &logDir{
 		env: e, path: path, health: e.health[path], logs: make(map[TP]*Log), future: make(map[TP]*Log),
-		staleEntries: make(map[TP]bool), brokerEpoch: -1, missing: make(map[TP]bool),
+		staleEntries: make(map[TP]bool), brokerEpoch: -1, missing: make(map[TP]bool), renaming: make(map[TP]*Log),
 	}
 	d.flusher = newFlusher(d)
 	d.journal = newJournal(d)

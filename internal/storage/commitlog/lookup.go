@@ -23,17 +23,22 @@ type TimestampOffset struct {
 // false if there is none. It returns CORRUPT_MESSAGE if the search reaches an invalid batch, and a storage error if a
 // file cannot be read.
 func (l *Log) OffsetForTimestamp(timestamp int64) (found TimestampOffset, ok bool, err error) {
+	return l.OffsetForTimestampFrom(timestamp, 0)
+}
+
+// OffsetForTimestampFrom is like OffsetForTimestamp, but ignores the records below an offset.
+func (l *Log) OffsetForTimestampFrom(timestamp int64, from record.Offset) (found TimestampOffset, ok bool, err error) {
 	for {
 		changes := l.generation.Load()
-		found, ok, err = l.findTimestamp(timestamp)
+		found, ok, err = l.findTimestamp(timestamp, from)
 		if err == nil || l.generation.Load() == changes {
 			return found, ok, l.readError(err)
 		}
 	}
 }
 
-func (l *Log) findTimestamp(timestamp int64) (found TimestampOffset, ok bool, err error) {
-	for _, s := range l.segmentsSnapshot() {
+func (l *Log) findTimestamp(timestamp int64, from record.Offset) (found TimestampOffset, ok bool, err error) {
+	for _, s := range l.listSegmentsFrom(from) {
 		largest, err := l.maxTimestampOf(s)
 		if err != nil {
 			return found, false, err
@@ -41,7 +46,7 @@ func (l *Log) findTimestamp(timestamp int64) (found TimestampOffset, ok bool, er
 		if largest < timestamp {
 			continue
 		}
-		if found, ok, err = l.searchSegment(s, timestamp); ok || err != nil {
+		if found, ok, err = l.searchSegment(s, timestamp, from); ok || err != nil {
 			return found, ok, err
 		}
 	}
@@ -51,25 +56,36 @@ func (l *Log) findTimestamp(timestamp int64) (found TimestampOffset, ok bool, er
 // MaxTimestamp returns the first record with the largest timestamp at or above the log start offset. It fails like
 // OffsetForTimestamp.
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
+	return l.MaxTimestampFrom(0)
+}
+
+// MaxTimestampFrom is like MaxTimestamp, but ignores the records below an offset.
+func (l *Log) MaxTimestampFrom(from record.Offset) (found TimestampOffset, ok bool, err error) {
 	for {
 		changes := l.generation.Load()
-		found, ok, err = l.findMaxTimestamp()
+		found, ok, err = l.findMaxTimestamp(from)
 		if err == nil || l.generation.Load() == changes {
 			return found, ok, l.readError(err)
 		}
 	}
 }
 
-func (l *Log) findMaxTimestamp() (found TimestampOffset, ok bool, err error) {
+// listSegmentsFrom returns the segments that may have offsets from the given one on.
+func (l *Log) listSegmentsFrom(from record.Offset) []*segment {
+	segments := l.segmentsSnapshot()
+	return segments[max(segments.floor(from), 0):]
+}
+
+func (l *Log) findMaxTimestamp(from record.Offset) (found TimestampOffset, ok bool, err error) {
 	var best *segment
 	largest := int64(record.NoTimestamp)
-	for _, s := range l.segmentsSnapshot() {
+	for _, s := range l.listSegmentsFrom(from) {
 		ts, err := l.maxTimestampOf(s)
 		if err != nil {
 			return found, false, err
 		}
 		// The record with that timestamp may be below the log start offset.
-		if start := l.Start(); ts > largest && s.base < start {
+		if start := max(l.Start(), from); ts > largest && s.base < start {
 			if ts, err = l.maxTimestampFrom(s, start); err != nil {
 				return found, false, err
 			}
@@ -81,7 +97,7 @@ func (l *Log) findMaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	if best == nil {
 		return found, false, nil
 	}
-	return l.searchSegment(best, largest)
+	return l.searchSegment(best, largest, from)
 }
 
 // maxTimestampFrom returns the largest timestamp in a segment at or above offset from, or -1 if there is none. It reads
@@ -161,9 +177,9 @@ func (l *Log) maxTimestampOf(s *segment) (int64, error) {
 	return s.maxTimestamp, nil
 }
 
-// searchSegment returns the segment's first record at or above the log start offset whose timestamp is at or after the
-// given one.
-func (l *Log) searchSegment(s *segment, timestamp int64) (
+// searchSegment returns the segment's first record at or above both from and the log start offset whose timestamp is at or
+// after the given one.
+func (l *Log) searchSegment(s *segment, timestamp int64, from record.Offset) (
 	found TimestampOffset, ok bool, err error,
 ) {
 	l.mu.Lock()
@@ -191,7 +207,7 @@ func (l *Log) searchSegment(s *segment, timestamp int64) (
 	if err != nil {
 		return found, false, err
 	}
-	return v.scanTime(h, pos, timestamp)
+	return v.scanTime(h, pos, timestamp, max(l.Start(), from))
 }
 
 // loadTimeIndex returns a segment's full time index, combining the file and the entries in memory.
@@ -236,12 +252,11 @@ func (l *Log) timeIndexViewLocked(s *segment) view {
 }
 
 // scanTime scans batch headers from pos, and decodes only the batches whose maximum timestamp is large enough.
-func (v *view) scanTime(h *handle, pos, timestamp int64) (
+func (v *view) scanTime(h *handle, pos, timestamp int64, start record.Offset) (
 	found TimestampOffset, ok bool, err error,
 ) {
 	sc := newScan(h.file, v.size)
 	defer sc.close()
-	start := v.log.Start()
 	for {
 		b, size, err := sc.header(pos)
 		if errors.Is(err, io.EOF) {

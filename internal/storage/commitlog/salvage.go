@@ -82,7 +82,7 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 		dir.markOffline(fmt.Errorf("salvage %s: %w", l.tp, err))
 		return l, s.report, dir.Err()
 	}
-	reloaded := d.reloadLog(l)
+	reloaded := d.reloadLog(l, l.tp, l.currentPath())
 	return reloaded, s.report, reloaded.Err()
 }
 
@@ -344,17 +344,16 @@ func (s *salvager) finishSwap() error {
 	return t.finishSwaps()
 }
 
-// reloadLog loads the files of a retired log as after an unclean shutdown, and puts the new log in its place. The new
+// reloadLog loads the files of a retired log as after an unclean shutdown, and registers the result as the log of tp. The new
 // log is offline if that fails.
-func (d *Dirs) reloadLog(old *Log) *Log {
+func (d *Dirs) reloadLog(old *Log, tp TP, path string) *Log {
 	old.mu.Lock()
 	dir := old.dir
-	path := old.path
 	cfg := *old.cfg
 	hasLinks := old.hasLinks
 	old.mu.Unlock()
-	l := newLog(d.env, dir, old.tp, path, cfg)
-	l.claimed.Store(true)
+	l := newLog(d.env, dir, tp, path, cfg)
+	l.claimed.Store(old.Claimed())
 	l.cleanedTo.Store(old.cleanedTo.Load())
 	dir.trash.dropUnder(path) // loading removes the files that await deletion
 	points := openPoints{recovery: old.RecoveryPoint(), high: old.HighWatermark(), start: old.Start()}

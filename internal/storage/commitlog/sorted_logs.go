@@ -33,7 +33,7 @@ func (s *sortedLogs) list(m map[TP]*Log) (logs []*Log, version int) {
 	logs = make([]*Log, 0, len(m))
 	rest := s.logs
 	for _, tp := range slices.Compact(s.changed) {
-		i, found := slices.BinarySearchFunc(rest, tp, func(l *Log, tp TP) int { return l.tp.Compare(tp) })
+		i, found := searchLogs(rest, tp)
 		logs = append(logs, rest[:i]...)
 		rest = rest[i:]
 		if found {
@@ -47,4 +47,9 @@ func (s *sortedLogs) list(m map[TP]*Log) (logs []*Log, version int) {
 	s.changed = nil
 	s.version++
 	return s.logs, s.version
+}
+
+// searchLogs is slices.BinarySearch for a result of sortedLogs.list.
+func searchLogs(logs []*Log, tp TP) (int, bool) {
+	return slices.BinarySearchFunc(logs, tp, func(l *Log, tp TP) int { return l.tp.Compare(tp) })
 }
