@@ -31,6 +31,7 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "acl list", Rejection: noAuthorizer},
 	{Line: "api-versions"},
 	{Line: "apply testdata/aged.yaml --dry-run"},
+	{Line: "backup abandon $TOPIC --dry-run", Rejection: `no deleted topic \S+ waits`},
 	{Line: "backup accept-loss journal --dry-run"},
 	{Line: "backup checkpoint --dry-run"},
 	{Line: "backup expire --dry-run"},

@@ -16,7 +16,7 @@ import (
 func newBackup() *cobra.Command {
 	commands := []*cobra.Command{
 		newBackupStatus(), newBackupCheckpoint(), newBackupList(), newBackupVerify(), newBackupRestore(), newBackupExport(), newBackupReset(),
-		newBackupExpire(), newBackupAcceptLoss(),
+		newBackupExpire(), newBackupAcceptLoss(), newBackupAbandon(),
 	}
 	for _, cmd := range commands {
 		cmd.Args = cobra.MatchAll(checkURLSyntax, cmd.Args)

@@ -42,6 +42,7 @@ const smallestUnixTime = 1_000_000_000
 type checkpointFlags struct {
 	backup       string
 	number, atMs int64 // see archive.Backup.Read
+	isRelative   bool  // atMs was given as an age
 }
 
 func (f *checkpointFlags) add(cmd *cobra.Command) {
@@ -50,10 +51,13 @@ func (f *checkpointFlags) add(cmd *cobra.Command) {
 }
 
 func (f *checkpointFlags) parseAt(text string) (err error) {
-	f.atMs = 0
+	f.atMs, f.isRelative = 0, false
 	if f.number, err = strconv.ParseInt(text, 10, 64); err != nil || f.number >= smallestUnixTime {
 		f.number = 0
-		f.atMs, err = parseTime(text, time.Now())
+		now := time.Now()
+		f.atMs, err = parseTime(text, now)
+		tomorrowsMs, _ := parseTime(text, now.Add(24*time.Hour))
+		f.isRelative = tomorrowsMs != f.atMs
 	}
 	if f.atMs == client.AtLatest {
 		f.atMs = 0
@@ -186,6 +190,8 @@ type bucketCheckpoint struct {
 	Checkpoint int64  `json:"checkpoint"`
 	TimeMs     int64  `json:"time_ms"`
 	IsExact    bool   `json:"exact"`
+	// IsUntrimmed means that the checkpoint still has the records that were trimmed shortly before it.
+	IsUntrimmed bool `json:"untrimmed"`
 }
 
 func describeCheckpoint(b *archive.Backup, c *archive.Checkpoint, versions []archive.TopicVersion) bucketBackup {
@@ -319,11 +325,11 @@ func listCheckpoints(cmd *cobra.Command, format outputFormat, backups []*archive
 	for _, b := range backups {
 		isExact := b.FindExact(cmd.Context())
 		for _, n := range b.Checkpoints {
-			results = append(results, bucketCheckpoint{b.ID, n.Number, n.Time.UnixMilli(), isExact(n)})
-			rows = append(rows, []string{b.ID, fmt.Sprint(n.Number), n.FormatTime(), fmt.Sprint(isExact(n))})
+			results = append(results, bucketCheckpoint{b.ID, n.Number, n.Time.UnixMilli(), isExact(n), n.IsUntrimmed})
+			rows = append(rows, []string{b.ID, fmt.Sprint(n.Number), n.FormatTime(), fmt.Sprint(isExact(n)), fmt.Sprint(n.IsUntrimmed)})
 		}
 	}
-	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME", "EXACT"}, rows)
+	return format.print(cmd, results, []string{"BACKUP", "CHECKPOINT", "TIME", "EXACT", "UNTRIMMED"}, rows)
 }
 
 // successors has for each backup the IDs of the later backups that have it as a predecessor, and of those that formerly had.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -20,6 +21,8 @@ type backupChange struct {
 	TimeMs     int64    `json:"time_ms,omitempty"`
 	Result     string   `json:"result"` // planned, written or reset
 	Late       []string `json:"late,omitempty"`
+	// Untrimmed is the checkpoint before this one, if that was written for trimmed records.
+	Untrimmed int64 `json:"untrimmed_checkpoint,omitempty"`
 }
 
 func changeBackup[R protocol.Message](cmd *cobra.Command, conn *connection, req protocol.Message) (result R, err error) {
@@ -62,10 +65,14 @@ continue, so you can repeat the command.`,
 				return err
 			}
 			text := fmt.Sprintf("checkpoint %d of backup %s written at %s", r.Checkpoint, r.BackupId, formatCheckpointTime(r.TimeMs))
+			if r.UntrimmedCheckpoint > 0 {
+				text += fmt.Sprintf("\n--at %d restores the same moment with the records that were trimmed from %s",
+					r.UntrimmedCheckpoint, health.Abbreviate(r.TrimmedTopics, maxPrintedRows))
+			}
 			if dryRun {
 				text = "a checkpoint would be written"
 			}
-			change := backupChange{r.BackupId, r.Checkpoint, r.TimeMs, resultOf(dryRun, "written"), r.Blockers}
+			change := backupChange{r.BackupId, r.Checkpoint, r.TimeMs, resultOf(dryRun, "written"), r.Blockers, r.UntrimmedCheckpoint}
 			return cmp.Or(change.print(cmd, format, text), listFailure("the checkpoint is incomplete", r.Blockers))
 		},
 	}

@@ -91,11 +91,9 @@ func newOutputChecker(t *testing.T, b *jockotest.Broker) func(ctx context.Contex
 	}
 }
 
-// The user may delete the topic, but may not read the backup's status. An open transaction makes the deletion take longer than --timeout.
-func TestDeletionWaitsForABackupThatTheUserCannotSee(t *testing.T) {
+func TestUndoWaitsForAnOpenTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := jockotest.Start(t, jockotest.Config("remote.storage.url", fileURL(t.TempDir())),
-			jockotest.Authorizer(), jockotest.Config("allow.everyone.if.no.acl.found", "true"))
+		b := jockotest.Start(t, jockotest.Config("remote.storage.url", fileURL(t.TempDir())))
 		run := newOutputChecker(t, b)
 		const success = "error: <nil>"
 		run(t.Context(), "topic create orders", success)
@@ -109,9 +107,20 @@ func TestDeletionWaitsForABackupThatTheUserCannotSee(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		run(t.Context(), "acl create --deny-principal ANONYMOUS --operation describe --cluster", success)
-		run(t.Context(), "backup status", "error: .*(?i:authoriz)")
-		run(t.Context(), "topic delete orders --timeout 1s", "could not be backed up.*"+success)
+		run(t.Context(), "topic delete orders --timeout 1s", "brings back all records.*"+success)
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(12*time.Second, interrupt)
+		run(ctx, "backup restore --topic orders", "waiting: orders: .*a transaction is still open.*abandon orders.*error: stopped waiting; nothing was restored")
+		run(t.Context(), "backup status", `orders +\S{22} +deleted.*a transaction is still open.*`+success)
+
+		time.AfterFunc(12*time.Second, func() {
+			if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+				t.Error(err)
+			}
+		})
+		run(t.Context(), "backup restore --topic orders", "waiting: .*1 topic restored.*"+success)
+		run(t.Context(), "consume orders --exit --json", `"offset":0.*`+success)
 	})
 }
 
@@ -122,7 +131,7 @@ func TestRestoreIsFollowed(t *testing.T) {
 		b := jockotest.Start(t, jockotest.Config("remote.storage.url", fileURL(dir)))
 		run := newOutputChecker(t, b)
 		const restore, success = "backup restore --topic orders", "error: <nil>"
-		for _, line := range []string{"produce orders", "backup checkpoint", "topic delete orders"} {
+		for _, line := range []string{"produce orders", "backup checkpoint", "topic delete orders", restore + " --dry-run"} {
 			run(t.Context(), line, success)
 		}
 		rename := func(from, to string) {

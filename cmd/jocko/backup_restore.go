@@ -26,6 +26,7 @@ type backupRestore struct {
 	confirmation        consent
 	selected            checkpointFlags
 	change              protocol.RestoreTopicsRequest
+	discarded           []string
 	all, detach, cancel bool
 }
 
@@ -45,8 +46,12 @@ remote.storage.restore.urls. The brokers read the bucket with their own credenti
 Run the command with --dry-run first. The plan names the groups that you must stop, and the Kafka
 Streams applications whose local state you must delete.
 
-If a producer has created a deleted topic again, add --replace. The cluster then backs up the new
-topic, deletes it, and restores the earlier topic in its place.
+If a producer has created a deleted topic again, add --replace. With --at, that flag also returns a
+topic to an earlier state. The existing topic stays in use until the restore is complete, and is then
+deleted, which you can undo too. Where it is not evident that you mean to delete that topic, the
+command changes nothing, and shows the ID to give to --discard.
+
+If a deleted topic's last records are not in the backup yet, the command waits for them.
 
 The restore continues after Ctrl-C. Run the same command to wait again, or add --cancel to stop the
 restore.
@@ -64,7 +69,8 @@ which means that its records and group offsets may not all be from the same mome
 	f.StringSliceVar(&o.change.Topics, "topic", nil, "restore the topic with this `name` or ID (repeatable)")
 	f.BoolVar(&o.all, "all", false, "restore all topics, and the ACLs, quotas and group configs")
 	f.StringVar(&o.change.NewName, "as", "", "restore the topic under another `name`; needs exactly one --topic")
-	f.BoolVar(&o.change.Replace, "replace", false, "back up and delete an existing topic of the same name")
+	f.BoolVar(&o.change.Replace, "replace", false, "take the place of an existing topic of the same name, which is backed up and deleted")
+	f.StringSliceVar(&o.discarded, "discard", nil, "let --replace delete the existing topic with this `ID` (repeatable)")
 	f.BoolVar(&o.change.SkipExisting, "skip-existing", false, "skip the topics that exist and have had records")
 	f.BoolVar(&o.change.OriginalRetention, "original-retention", false, "keep the original retention limits, which may delete restored records at once")
 	f.BoolVar(&o.change.AcceptLoss, "accept-loss", false, "drop each partition's records up to its last missing or corrupt object, and restore the rest")
@@ -90,12 +96,22 @@ func (o *backupRestore) run(cmd *cobra.Command, args []string, format outputForm
 		return usagef("add --topic NAME or --all")
 	case cmd.Flags().Changed("as") && len(o.change.Topics) != 1:
 		return usagef("--as needs exactly one --topic")
+	case len(o.discarded) > 0 && !o.change.Replace:
+		return usagef("--discard needs --replace")
 	case o.cancel:
 		return o.cancelRestore(cmd, format)
 	case len(args) > 0:
 		o.change.Url = args[0]
 	}
 	o.change.BackupId, o.change.Checkpoint, o.change.AtMs = o.selected.backup, o.selected.number, o.selected.atMs
+	o.change.IsAtRelative = o.selected.isRelative
+	for _, text := range o.discarded {
+		id, err := protocol.ParseUUID(text)
+		if err != nil {
+			return usagef("--discard needs the ID of a topic, as the plan shows it, and %q is none", text)
+		}
+		o.change.DiscardedIds = append(o.change.DiscardedIds, id)
+	}
 	obtainConsent := o.confirmation.confirm
 	if o.change.Replace || o.change.IgnoreSpace {
 		obtainConsent = o.confirmation.require
@@ -150,6 +166,11 @@ func (o *backupRestore) describeRisks(cmd *cobra.Command, w io.Writer) (string, 
 	if len(risks) == 0 || plan.checkRestoresAnything() != nil { // The command then prints the plan, and fails with the reason.
 		return "", nil
 	}
+	for _, t := range plan.Topics { // The consent covers only the topics that the plan shows.
+		if id, err := protocol.ParseUUID(t.ReplacedID); err == nil {
+			o.change.DiscardedIds = append(o.change.DiscardedIds, id)
+		}
+	}
 	return "Restore, although " + strings.Join(risks, ", and ") + "?", plan.printPlan(w)
 }
 
@@ -166,6 +187,15 @@ func (r *restoreResult) checkRestoresAnything() error {
 
 func (o *backupRestore) send(cmd *cobra.Command, dryRun bool) (*restoreResult, error) {
 	r, err := o.request(cmd, dryRun)
+	for shownAt := (time.Time{}); err == nil && r.IsEarly; { // The controller delays each of these responses.
+		if time.Since(shownAt) >= logProgressInterval {
+			shownAt = time.Now()
+			fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", oneLine(strings.Join(r.Blockers, "; ")))
+		}
+		if r, err = o.request(cmd, dryRun); err != nil && cmd.Context().Err() != nil {
+			return nil, errors.New("stopped waiting; nothing was restored, unless `jocko backup status` shows the restore")
+		}
+	}
 	if err != nil && !dryRun && cmd.Context().Err() != nil {
 		return nil, errors.New("interrupted; the cluster may have applied the request: see `jocko backup status`")
 	}
@@ -333,7 +363,7 @@ func (w *restoreWatch) poll(ctx context.Context, adm client.Client) error {
 	left, isRunning := int64(0), false
 	for _, s := range status.Restores {
 		t := w.pending[s.Topic]
-		if t == nil {
+		if t == nil || s.TopicId.String() == t.ReplacedID { // An earlier command may have restored the topic that is being replaced.
 			continue
 		}
 		t.Result, t.LostOffsets, t.Problems = s.State, s.LostOffsets, s.Problems
@@ -368,7 +398,7 @@ func (w *restoreWatch) printOnce(note string) {
 	}
 }
 
-const failedRestoreAdvice = `These topics stay hidden from clients. Do one of the following:
+const failedRestoreAdvice = `These topics stay hidden from clients, and replace no existing topic. Do one of the following:
   - Put the missing or corrupt objects back in the bucket. The restore then continues.
   - Repeat the command with --accept-loss, which drops each partition's records up to its last bad object.
   - Repeat the command with --cancel, and then restore an earlier checkpoint with --at.`

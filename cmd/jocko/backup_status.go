@@ -67,8 +67,8 @@ func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
 		field("Contents", fmt.Sprintf("%s (%d with an overdue upload), %s", count(int(s.TopicCount), "topic"), s.LateTopicCount, config.HumanBytes(s.Size)))
 		field("Requests", fmt.Sprintf("about %d per month", s.RequestsPerMonth))
 	}
-	if len(s.Restores) == 0 {
-		return nil
+	if err := printPending(w, s.Pending); err != nil || len(s.Restores) == 0 {
+		return err
 	}
 
 	var rows [][]string
@@ -80,5 +80,24 @@ func printBackupStatus(w io.Writer, s *client.BackupStatus) error {
 	fmt.Fprintln(w)
 	err := writeTable(w, []string{"TOPIC", "STATE", "OFFSETS", "SIZE"}, rows)
 	printPhrases(w, "Problems", problems)
+	return err
+}
+
+// printPending writes nothing if no records wait for the backup.
+func printPending(w io.Writer, pending []client.PendingTopic) error {
+	if len(pending) == 0 {
+		return nil
+	}
+	var rows [][]string
+	var problems []string
+	for _, t := range pending {
+		rows = append(rows, []string{t.Topic, t.ID, t.Reason, timeOrDash(t.SinceMs), fmt.Sprint(t.Offsets)})
+		if t.Problem != "" {
+			problems = append(problems, t.Topic+": "+t.Problem)
+		}
+	}
+	fmt.Fprintln(w, "\nThese deleted records stay on the disks until the backup has them:")
+	err := printRows(w, []string{"TOPIC", "ID", "REASON", "SINCE", "OFFSETS LEFT"}, rows, len(rows))
+	printPhrases(w, "Waiting for", problems)
 	return err
 }

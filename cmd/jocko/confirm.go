@@ -39,7 +39,7 @@ These commands prompt on a terminal, and need --yes in a script:
   Recovery      partition recover, partition elect --unclean, cluster recover --execute, mirror
                 promote --force, quarantine metadata --force; cluster remove --force, which needs
                 --yes only if the node has the only complete copy of a partition
-  Restores      backup restore, if it replaces a topic or has --ignore-space
+  Restores      backup restore, if it replaces a topic or has --ignore-space; backup abandon
   Trims         records trim, if --before is a time in the future
 
 These commands prompt on a terminal, and run in a script:

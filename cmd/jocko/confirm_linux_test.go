@@ -129,6 +129,7 @@ var destructiveCases = []destructiveCase{
 		harmless: "another",
 	},
 	{command: "profile delete", args: "saved", loss: `Delete profile saved`},
+	{command: "backup abandon", args: "waiting", loss: `waiting .* deleted`, needsYes: true, probe: "backup status", probePattern: `(?m)^waiting`},
 	{command: "backup accept-loss", args: "tiered", loss: `tiered-0: offsets 0 to 0\n`},
 	{command: "backup restore", args: "--topic partial --cancel", loss: `- partial\n`},
 	{

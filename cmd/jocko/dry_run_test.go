@@ -113,6 +113,7 @@ var dryRunCases = []dryRunCase{
 	{command: "offline-backup restore", accepted: "first --data restored", rejected: []string{"first --data stopped"}, readerMay: true},
 	{command: "backup checkpoint", accepted: ""},
 	{command: "backup restore", accepted: "--topic orders --as copy", rejected: []string{"--topic orders", "--topic none", "--topic orders --as a/b"}},
+	{command: "backup abandon", accepted: "waiting --yes", rejected: []string{"orders --yes", "none --yes"}},
 	{command: "backup accept-loss", accepted: "tiered --yes", rejected: []string{"orders", "none"}},
 	{command: "backup expire", accepted: "--yes"},
 	{command: "backup reset", accepted: "--yes"},
@@ -236,7 +237,7 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 		t.Fatal(r)
 	}
 	for _, line := range []string{
-		"topic create orders -p 2 -c max.message.bytes=100000", "topic create hanging", "topic create small -c max.message.bytes=150",
+		"topic create orders -p 2 -c max.message.bytes=100000", "topic create hanging waiting", "topic create small -c max.message.bytes=150",
 		"topic create compacted -c cleanup.policy=compact", "produce orders input input -p 0",
 		"topic create tiered -c remote.storage.enable=true -c local.retention.ms=1",
 		"group reset-offsets idle --topic orders --to-offset 1 --execute",
@@ -256,6 +257,20 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 	producer := connect(kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
 	f.check(producer.BeginTransaction())
 	f.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "hanging", Value: []byte("x")}).FirstErr())
+
+	// A deleted topic waits for the backup while a transaction is open in it.
+	producer = connect(kgo.TransactionalID("unending"), kgo.TransactionTimeout(10*time.Minute))
+	f.check(producer.BeginTransaction())
+	f.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "waiting"}).FirstErr())
+	_, err = f.adm.DeleteTopic(t.Context(), "waiting")
+	f.check(err)
+	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(f.run("admin", "backup status").stdout, "still open"); {
+		if time.Now().After(deadline) {
+			t.Fatal("the status does not show why the deleted topic waits")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+
 	member := connect(kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	f.check(member.PollRecords(t.Context(), 1).Err())
 	return f

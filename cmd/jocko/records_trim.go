@@ -16,7 +16,8 @@ import (
 )
 
 const recordsTrimLong = `Permanently delete the records before an offset or a time. This advances the
-log start offset and deletes the segments below it.
+log start offset and deletes the segments below it. If the online backup is on, its
+next checkpoint first saves those records. jocko backup checkpoint shows how to restore them.
 
 --before latest deletes all committed records. A TIME selects the first record at or after it, or
 the end of the log if there is none. Alternatively, --from-file reads the JSON format of

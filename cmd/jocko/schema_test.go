@@ -55,8 +55,11 @@ func TestSchemas(t *testing.T) {
 		{"quarantine remove", []quarantineRemoval{{Error: "why"}}},
 		{"quarantine metadata", metadataQuarantine{}},
 		{"offline-backup create, verify, restore", []backupResult{{}}},
-		{"backup status", client.BackupStatus{Problem: "why", Restores: []client.RestoreStatus{{Problems: []string{"why"}}}}},
-		{"backup checkpoint, reset", backupChange{Checkpoint: 1, TimeMs: 1, Late: []string{"why"}}},
+		{"backup status", client.BackupStatus{
+			Problem: "why", Restores: []client.RestoreStatus{{Problems: []string{"why"}, ReplacedID: "id"}}, Pending: []client.PendingTopic{{Problem: "why"}},
+		}},
+		{"backup abandon", abandonment{Topics: []client.PendingTopic{{Problem: "why"}}}},
+		{"backup checkpoint, reset", backupChange{Checkpoint: 1, TimeMs: 1, Late: []string{"why"}, Untrimmed: 1}},
 		{"backup verify, and each element of backup list", bucketBackup{
 			Topics: []bucketTopic{{Late: []string{"why"}, Problems: []string{"why"}}}, Excluded: []string{"t"},
 		}},

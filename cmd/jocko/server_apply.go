@@ -130,7 +130,7 @@ func (p *provisioner) declare(ctx context.Context, n *node.Node) (due map[string
 // controller or to the sources of the mirrors.
 func listCopies(img *metadata.Image) declared.Copies {
 	copies := declared.NewCopies()
-	for t := range img.Topics() {
+	for t := range img.Visible().Topics() {
 		if r := img.MirroredTopic(t.ID); r != nil {
 			copies.Mirrored[t.Name] = r.Mirror
 		} else if img.IsRestoring(t.ID) {

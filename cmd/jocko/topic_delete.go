@@ -29,8 +29,9 @@ func newTopicDelete() *cobra.Command {
 		Long: `Delete topics and all of their records. On a terminal, the command first shows the topics' sizes and
 the groups that are reading them, and prompts for confirmation.
 
-If the online backup is on, the cluster first uploads each topic's last records. The command waits
-up to 15 seconds longer than --timeout for that upload, and then shows how to undo the deletion.`,
+If the online backup is on, the command shows how to undo the deletion. The cluster then uploads
+each topic's last records in the background, and frees its disk space afterwards. jocko backup status
+shows the topics that still wait for that.`,
 		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
@@ -46,10 +47,7 @@ up to 15 seconds longer than --timeout for that upload, and then shows how to un
 			}
 			var changes topicChanges
 			err := conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				undo, isBackupOff := client.DescribeUndo(ctx, adm, topics)
-				if !isBackupOff && !confirmation.dryRun {
-					conn.timeout += client.LastUploadTime
-				}
+				undo := client.DescribeUndo(ctx, adm, topics)
 				return conn.call(ctx, adm.Wire, func(ctx context.Context, adm client.Client) error {
 					return changes.deleteTopics(ctx, adm, topics, undo, ifExists, confirmation.dryRun)
 				})
@@ -99,7 +97,7 @@ func describeTopicDeletion(ctx context.Context, adm client.Client, w io.Writer, 
 	if listed == nil { // a broker that is down only leaves sizes unknown
 		return "", err
 	}
-	undo, _ := client.DescribeUndo(ctx, adm, topics)
+	undo := client.DescribeUndo(ctx, adm, topics)
 	tiers, _ := client.DescribeTiers(ctx, adm, topics...) // like the other sizes, it must not prevent a deletion
 	readers, readersErr := listReaders(ctx, adm)
 	var rows [][]string

@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/remote/bucket"
 )
 
-// describeBackup names the topics that are being restored without checking their ACLs, as the health report does.
+// describeBackup names the topics that are being restored or wait for the backup without checking their ACLs, as the health report does.
 func (s *Service) describeBackup(ctx context.Context, _ Request, m *protocol.DescribeBackupRequest,
 ) (*protocol.DescribeBackupResponse, error) {
 	return new(s.DescribeBackup(ctx, m.Topics)), nil
@@ -21,6 +21,9 @@ func (s *Service) listBackup(ctx context.Context, rq Request, m *protocol.ListBa
 		return nil, err
 	}
 	r.Topics = slices.DeleteFunc(r.Topics, func(t protocol.RestoredTopic) bool { return !rq.Has(toDescribeTopic, t.Name) })
+	for i := range r.Topics {
+		r.Topics[i].RestoredAs = slices.DeleteFunc(r.Topics[i].RestoredAs, func(name string) bool { return !rq.Has(toDescribeTopic, name) })
+	}
 	return r, nil
 }
 
@@ -35,6 +38,11 @@ func (s *Service) resetBackup(ctx context.Context, rq Request, m *protocol.Reset
 
 func (s *Service) expireBackup(ctx context.Context, rq Request, m *protocol.ExpireBackupRequest) (*protocol.ExpireBackupResponse, error) {
 	return forward[*protocol.ExpireBackupResponse](ctx, s, rq, m)
+}
+
+func (s *Service) abandonTopics(ctx context.Context, rq Request, m *protocol.AbandonTopicsRequest,
+) (*protocol.AbandonTopicsResponse, error) {
+	return forward[*protocol.AbandonTopicsResponse](ctx, s, rq, m)
 }
 
 func (s *Service) restoreTopics(ctx context.Context, rq Request, m *protocol.RestoreTopicsRequest,
@@ -111,6 +119,10 @@ func (*Service) logReset(rq Request, m *protocol.ResetBackupRequest, r *protocol
 
 func (*Service) logExpiry(rq Request, m *protocol.ExpireBackupRequest, r *protocol.ExpireBackupResponse, err error) {
 	logBackupChange(rq, "expire", m.DryRun, r, err, func() *backupChange { return &backupChange{backup: r.BackupId} })
+}
+
+func (*Service) logAbandonment(rq Request, m *protocol.AbandonTopicsRequest, r *protocol.AbandonTopicsResponse, err error) {
+	logBackupChange(rq, "abandon", m.DryRun, r, err, func() *backupChange { return &backupChange{requested: m.Topics} })
 }
 
 func (*Service) logRestore(rq Request, m *protocol.RestoreTopicsRequest, r *protocol.RestoreTopicsResponse, err error) {

@@ -48,5 +48,6 @@ func Operations() []Operation {
 			byController, (*Service).logRestore),
 		change((*Service).cancelRestore, alter, byController, (*Service).logCancellation),
 		change((*Service).acceptTierLoss, alter, byController, (*Service).logAcceptedLoss),
+		change((*Service).abandonTopics, alter, byController, (*Service).logAbandonment),
 	}
 }

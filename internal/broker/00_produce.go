@@ -320,7 +320,7 @@ func (p *produce) find(t *protocol.ProduceRequestTopicProduceData,
 	var part *replica.Partition
 	var err error
 	if p.rq.Version() >= 13 {
-		part, err = p.b.Replicas.ByID(t.TopicId, index)
+		part, err = p.b.Replicas.VisibleByID(t.TopicId, index)
 	} else {
 		part, err = p.b.Replicas.ByName(t.Name, index)
 	}

@@ -265,7 +265,7 @@ func omitUnreachableReplicas(rq *Request, p *protocol.MetadataResponsePartition)
 // newAutoCreatedTopic leaves a topic's size to the controller, except for the defaults that a node without the controller
 // role sets itself (KAFKA-19655).
 func newAutoCreatedTopic(name string, cfg config.Lookup) protocol.CreateTopicsRequestCreatableTopic {
-	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: -1, ReplicationFactor: -1}
+	t := protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: -1, ReplicationFactor: -1, IsAutomatic: true}
 	if config.RoleOf(cfg) != config.BrokerOnly {
 		return t
 	}

@@ -19,8 +19,9 @@ import (
 //   - Responds when the new start offset is on disk (Kafka writes it within a minute) and all live replicas have it,
 //     so that neither a crash nor a failover restores deleted records. The response has the low watermark, the
 //     smallest log start offset among those replicas.
-//   - If a checkpoint of the backup is about to upload the records, it first waits for that, for half of timeout.ms and 10 seconds
-//     at most.
+//   - In a backed-up partition, the controller commits the new start offset instead, and the logs keep the records until a checkpoint
+//     has them. Where that does not apply (see TrimKeeper), the request waits for a checkpoint that is about to upload the records,
+//     for half of timeout.ms and 10 seconds at most.
 //   - After timeout.ms it returns REQUEST_TIMED_OUT with the current low watermark. The replicas still delete the
 //     records when they learn the new offset.
 //   - Errors: OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only or mirrored topic,
@@ -34,7 +35,7 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 	defer cancel()
 	b.awaitUploadsBeforeDeletion(uploading, rq, m)
 	resp := &protocol.DeleteRecordsResponse{}
-	var pending []deletion
+	var pending, kept []deletion
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{
@@ -45,9 +46,16 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 			result := &out.Partitions[j]
 			result.PartitionIndex, result.LowWatermark = t.Partitions[j].PartitionIndex, -1
 			err := rq.check(toDeleteTopic, t.Name)
+			d := deletion{result: result, offset: record.Offset(t.Partitions[j].Offset)}
 			if err == nil {
-				d := deletion{result: result}
-				if d.part, d.offset, err = b.deletePartitionRecords(uploading, t.Name, &t.Partitions[j]); err == nil {
+				d.part, err = b.findTrimmable(t.Name, result.PartitionIndex)
+			}
+			switch {
+			case err != nil:
+			case b.keepsTrimmed(d.part):
+				kept = append(kept, d)
+			default:
+				if d.offset, err = b.deletePartitionRecords(uploading, d.part, d.offset); err == nil {
 					pending = append(pending, d)
 				}
 			}
@@ -55,8 +63,54 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
+	b.hideRecords(ctx, kept, rq.deadline(max(m.TimeoutMs, minHideWaitMs)))
 	b.finishDeletions(ctx, pending, rq.deadline(m.TimeoutMs))
 	return resp
+}
+
+// A TrimKeeper saves the records that clients delete. remote.Storage implements and documents the methods.
+type TrimKeeper interface {
+	KeepsTrimmed(*replica.Partition) bool
+	HideRecords(context.Context, []protocol.HideRecordsRequestTrim) error
+	AwaitUploads(context.Context, []*replica.Partition)
+}
+
+func (b *Broker) keepsTrimmed(part *replica.Partition) bool {
+	return b.Backup != nil && b.Backup.KeepsTrimmed(part)
+}
+
+// minHideWaitMs is the least time that DeleteRecords waits for the controller. Kafka deletes the records even with a timeout of 0.
+const minHideWaitMs = 1000
+
+// hideRecords has the controller commit the deletions in backed-up partitions, and sets their results.
+func (b *Broker) hideRecords(ctx context.Context, deletions []deletion, deadline time.Time) {
+	var trims []protocol.HideRecordsRequestTrim
+	for i, d := range deletions {
+		trim, isNeeded, err := d.part.PlanTrim(d.offset)
+		deletions[i].offset, d.result.ErrorCode = record.Offset(trim.Start), b.code(err)
+		if isNeeded {
+			trims = append(trims, trim)
+		}
+	}
+	// If the controller has responded, it ignores a trim only because the partition has another leader epoch by now.
+	var failure error = protocol.ErrNotLeaderOrFollower
+	if len(trims) > 0 {
+		tenant.EndTurn(ctx)
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		if b.Backup.HideRecords(ctx, trims) != nil {
+			failure = protocol.ErrRequestTimedOut
+		}
+	}
+	for _, d := range deletions {
+		switch start := d.part.Start(); {
+		case d.result.ErrorCode != 0:
+		case start >= d.offset:
+			d.result.LowWatermark = int64(start)
+		default:
+			d.result.ErrorCode = b.code(failure)
+		}
+	}
 }
 
 // maxUploadWaitMs is how long DeleteRecords waits for the backup to upload the records of a checkpoint.
@@ -69,14 +123,14 @@ func (b *Broker) awaitUploadsBeforeDeletion(ctx context.Context, rq *Request, m 
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)
-			if err == nil && part.Pin().IsActive() && rq.hasPermission(toDeleteTopic, t.Name) {
+			if err == nil && part.Pin().IsActive() && !b.keepsTrimmed(part) && rq.hasPermission(toDeleteTopic, t.Name) {
 				pinned = append(pinned, part)
 			}
 		}
 	}
 	if len(pinned) > 0 {
 		tenant.EndTurn(ctx)
-		b.AwaitUploads(ctx, pinned)
+		b.Backup.AwaitUploads(ctx, pinned)
 	}
 }
 
@@ -103,27 +157,26 @@ func (b *Broker) finishDeletions(ctx context.Context, pending []deletion, deadli
 	}
 }
 
+// findTrimmable returns a partition from which clients may delete records.
+func (b *Broker) findTrimmable(topic string, index int32) (*replica.Partition, error) {
+	part, err := b.Replicas.ByName(topic, index)
+	switch {
+	case err != nil:
+		return nil, err
+	case metadata.IsInternal(topic):
+		return nil, protocol.ErrInvalidTopicException
+	}
+	return part, part.CheckNotBeingCopied()
+}
+
 // deletePartitionRecords waits for a pinned partition until uploading ends. A checkpoint may have pinned it since the request's first wait.
-func (b *Broker) deletePartitionRecords(uploading context.Context, topic string,
-	p *protocol.DeleteRecordsRequestDeleteRecordsPartition,
-) (*replica.Partition, record.Offset, error) {
-	part, err := b.Replicas.ByName(topic, p.PartitionIndex)
-	if err != nil {
-		return nil, -1, err
-	}
-	if metadata.IsInternal(topic) {
-		return nil, -1, protocol.ErrInvalidTopicException
-	}
-	if err := part.CheckNotBeingCopied(); err != nil {
-		return nil, -1, err
-	}
+func (b *Broker) deletePartitionRecords(uploading context.Context, part *replica.Partition, before record.Offset) (record.Offset, error) {
 	for uploading.Err() == nil {
-		if offset, err := part.DeleteUnpinnedRecords(record.Offset(p.Offset)); !errors.Is(err, replica.ErrPinned) {
-			return part, offset, err
+		if offset, err := part.DeleteUnpinnedRecords(before); !errors.Is(err, replica.ErrPinned) {
+			return offset, err
 		}
 		tenant.EndTurn(uploading)
-		b.AwaitUploads(uploading, []*replica.Partition{part})
+		b.Backup.AwaitUploads(uploading, []*replica.Partition{part})
 	}
-	offset, err := part.DeleteRecords(record.Offset(p.Offset))
-	return part, offset, err
+	return part.DeleteRecords(before)
 }

@@ -92,6 +92,12 @@ func markersOf(r *protocol.WriteTxnMarkersRequestWritableTxnMarker) txn.Markers 
 	}
 	for j := range r.Topics {
 		t := &r.Topics[j]
+		if t.TopicId != (protocol.UUID{}) {
+			if m.TopicIDs == nil {
+				m.TopicIDs = make(map[string]protocol.UUID, len(r.Topics))
+			}
+			m.TopicIDs[t.Name] = t.TopicId
+		}
 		for k, index := range t.PartitionIndexes {
 			p := txn.Partition{Topic: t.Name, Index: index}
 			m.Partitions = append(m.Partitions, p)
@@ -163,7 +169,7 @@ func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
 	waits := make([]pendingAppend, len(m.Partitions))
 	for i, p := range m.Partitions {
 		if p.Topic != group.Topic {
-			waits[i], errs[i] = b.appendMarker(p, marker, requiredLeaderEpoch(&m, p))
+			waits[i], errs[i] = b.appendMarker(p, m.TopicIDs[p.Topic], marker, requiredLeaderEpoch(&m, p))
 		}
 	}
 	deadline := time.Now().Add(markerTimeout)
@@ -189,13 +195,20 @@ func requiredLeaderEpoch(m *txn.Markers, p txn.Partition) record.LeaderEpoch {
 	return -1
 }
 
-// appendMarker appends a marker if enough replicas are in sync.
-func (b *Broker) appendMarker(p txn.Partition, m coordinator.Marker, epoch record.LeaderEpoch) (pendingAppend, error) {
+// appendMarker appends a marker if enough replicas are in sync. topic is the ID that the partition's topic must have, or zero.
+func (b *Broker) appendMarker(p txn.Partition, topic protocol.UUID, m coordinator.Marker, epoch record.LeaderEpoch) (pendingAppend, error) {
 	part, err := b.Replicas.ByName(p.Topic, p.Index)
 	if err == nil {
 		err = checkMarker(p, m)
 	}
-	if err == nil && part.CheckNotBeingCopied() != nil && m.ProducerID < record.MinMirroredProducerID {
+	if err == nil && topic != (protocol.UUID{}) && topic != part.TopicID { // One of the two brokers has not seen a deletion yet.
+		err = protocol.ErrNotLeaderOrFollower
+	}
+	if err == nil && part.IsDeleted() && !part.MayHaveOpenTransaction(m.ProducerID) {
+		// The transaction has only used a namesake, so it must not depend on the deleted topic's replicas.
+		return pendingAppend{partition: part, appended: replica.Appended{Committed: true}}, nil
+	}
+	if err == nil && !part.IsDeleted() && part.CheckNotBeingCopied() != nil && m.ProducerID < record.MinMirroredProducerID {
 		// A producer can add the partition to its transaction, but not write to it. A marker would take one of the source's offsets.
 		return pendingAppend{partition: part, appended: replica.Appended{Committed: true}}, nil
 	}

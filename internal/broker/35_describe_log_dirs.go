@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -93,7 +94,7 @@ func logDirTopics(dirs *commitlog.Dirs, replicas *replica.Replicas, dir *commitl
 			})
 	}
 	for _, l := range logs {
-		if l.DirID() != dir.ID {
+		if l.DirID() != dir.ID || metadata.IsHiddenName(l.TP().Topic) {
 			continue
 		}
 		lag := int64(0)

@@ -130,7 +130,7 @@ func (e *shareEndpoints) addLeader(b *Broker, rq *Request, tp protocol.TopicIDPa
 	if err == nil {
 		return protocol.ShareFetchResponseLeaderIdAndEpoch{}
 	}
-	part, _ := b.Replicas.ByID(tp.TopicID, tp.Partition)
+	part, _ := b.Replicas.VisibleByID(tp.TopicID, tp.Partition)
 	at, moved := rq.currentLeader(err, topicKey{id: tp.TopicID}, true, tp.Partition, part)
 	if !moved { // Kafka leaves 0, which franz-go takes for a broker ID, and stops fetching
 		return protocol.ShareFetchResponseLeaderIdAndEpoch{LeaderId: -1, LeaderEpoch: -1}

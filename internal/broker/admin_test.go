@@ -57,7 +57,8 @@ func listPermissionCases() (cases []permissionCase) {
 		&protocol.ResumeMirrorRequest{DryRun: true}, &protocol.PromoteMirrorRequest{DryRun: true},
 		&protocol.DismissMirrorIncidentsRequest{DryRun: true}, &protocol.DeleteMirrorRequest{DryRun: true},
 		&protocol.CheckpointBackupRequest{DryRun: true}, &protocol.ResetBackupRequest{DryRun: true}, &protocol.ExpireBackupRequest{DryRun: true},
-		&protocol.RestoreTopicsRequest{DryRun: true}, &protocol.CancelRestoreRequest{DryRun: true}, &protocol.AcceptTierLossRequest{DryRun: true})
+		&protocol.RestoreTopicsRequest{DryRun: true}, &protocol.CancelRestoreRequest{DryRun: true}, &protocol.AcceptTierLossRequest{DryRun: true},
+		&protocol.AbandonTopicsRequest{DryRun: true})
 	add([]acl.ACL{onCluster(auth.Alter), allow("alice", auth.Delete, auth.Topic, "t")},
 		&protocol.RestoreTopicsRequest{Topics: []string{"t"}, Replace: true},
 		&protocol.RestoreTopicsRequest{Topics: []string{"other"}, NewName: "t", Replace: true})

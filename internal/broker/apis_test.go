@@ -35,7 +35,7 @@ func init() {
 		protocol.ReadExtents, protocol.DescribeFaults, protocol.ListGroupOffsets, protocol.CallSchemaRegistry,
 		protocol.ManageMirror, protocol.InspectMirror, protocol.CopyGroupOffsets, protocol.ReportMirrorIncidents, protocol.DeclareSettings,
 		protocol.UploadPartitions, protocol.InspectRestore, protocol.CommitTiers, protocol.InspectTier, protocol.ReadPositions, protocol.HoldCommits,
-		protocol.ReadClock)
+		protocol.ReadClock, protocol.HideRecords)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

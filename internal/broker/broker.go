@@ -96,8 +96,8 @@ type Options struct {
 	Registry   *registry.Registry
 	FaultRules *fault.Rules       // nil except in a test's cluster
 	Presence   *presence.Reporter // nil except in a test's cluster
-	// AwaitUploads is remote.Storage.AwaitUploads.
-	AwaitUploads func(context.Context, []*replica.Partition)
+	// Backup keeps the records that DeleteRecords deletes until the bucket has them. It is nil in a broker without remote.Storage.
+	Backup TrimKeeper
 	// Admin serves the operations inside the API Admin.
 	Admin *admin.Service
 }
@@ -169,8 +169,8 @@ func (b *Broker) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 	if len(delta.ChangedConfigs) > 0 {
 		b.configure(b.Config(next))
 	}
-	if len(delta.DeletedTopics) > 0 {
-		b.deletions.record(delta.DeletedTopics)
+	if vanished := delta.VanishedTopics(); len(vanished) > 0 {
+		b.deletions.record(vanished)
 	}
 }
 
@@ -225,7 +225,7 @@ func (b *Broker) controllerID(rq *Request) metadata.BrokerID {
 // lookupPartition finds a partition by topic ID or name.
 func (b *Broker) lookupPartition(key topicKey, byID bool, index int32) (*replica.Partition, error) {
 	if byID {
-		return b.Replicas.ByID(key.id, index)
+		return b.Replicas.VisibleByID(key.id, index)
 	}
 	return b.Replicas.ByName(key.name, index)
 }

@@ -150,7 +150,7 @@ func (b *Broker) awaitCreatedTopic(ctx context.Context, rq *Request, name string
 	for {
 		applied := b.Store.Applied()
 		if img := b.Store.Image(); img.Topic(name) != nil {
-			rq.Image = img
+			rq.Image = img.Visible()
 			return img.Topic(name)
 		}
 		isController := b.Controller.Active() == b.Store.Self() // on the controller, a missing topic was deleted

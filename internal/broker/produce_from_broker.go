@@ -18,7 +18,7 @@ func (b *Broker) produceFromBroker(ctx context.Context, m *protocol.ProduceReque
 		topic := protocol.ProduceResponseTopicProduceResponse{TopicId: t.TopicId}
 		for _, p := range t.PartitionData {
 			var appended replica.Appended
-			part, err := b.Replicas.ByID(t.TopicId, p.Index)
+			part, err := b.Replicas.VisibleByID(t.TopicId, p.Index)
 			if err == nil { // the append modifies and retains the records, which the sender may retry
 				appended, err = part.Append(bytes.Clone(p.Records), nil,
 					replica.AppendOptions{Version: protocol.Produce.MaxVersion(), AllISR: true, Now: b.Now()})

@@ -29,7 +29,7 @@ const (
 // admit binds a request whose session is valid to the current ACLs and quotas. An error closes the connection.
 func (b *Broker) admit(rq *Request, a *api) error {
 	rq.api = a
-	rq.Image = b.image()
+	rq.Image = b.image().Visible()
 	rq.authorizer = b.Authorizer
 	if b.Authorizer != nil {
 		rq.subject, rq.audit = rq.currentSubject(), b.audit
@@ -49,7 +49,7 @@ func (b *Broker) admit(rq *Request, a *api) error {
 }
 
 // readmit moves a request that has waited to the current ACLs. The caller must then check its permissions again.
-func (b *Broker) readmit(rq *Request) { rq.Image = b.image() }
+func (b *Broker) readmit(rq *Request) { rq.Image = b.image().Visible() }
 
 // deadline returns the end of a wait for which the client allows timeoutMs.
 func (rq *Request) deadline(timeoutMs int32) time.Time {

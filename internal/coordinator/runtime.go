@@ -98,7 +98,7 @@ func (r *Runtime) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 }
 
 func (r *Runtime) affectsTopic(delta *metadata.Delta) bool {
-	for _, topics := range [][]*metadata.Topic{delta.ChangedTopics, delta.DeletedTopics} {
+	for _, topics := range [][]*metadata.Topic{delta.ChangedTopics, delta.DeletedTopics, delta.RenamedTopics} {
 		for _, t := range topics {
 			if t.Name == r.options.Topic {
 				return true

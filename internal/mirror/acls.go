@@ -142,7 +142,7 @@ func (s *settings) planACLs(img *metadata.Image, view *sourceView, source map[ac
 func (p *aclPlan) classifyTopics(view *sourceView, copied []string) {
 	var orphans []string
 	hasIntact := false
-	for t := range p.img.Topics() {
+	for t := range p.img.Visible().Topics() {
 		_, isCopied := slices.BinarySearch(copied, t.Name)
 		switch mirrored := p.set.findMirrored(p.img, t.Name); {
 		case view.isIntact(t.Name, mirrored) && !slices.ContainsFunc(mirrored.Incidents, isDivergence):

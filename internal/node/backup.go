@@ -22,7 +22,7 @@ func (n *Node) newRemoteStorage(remoteLog *remotelog.Reader) *remote.Storage {
 	})
 	s.Register(n.transport)
 	n.controller.HandleOperations(s.Serve, remote.Operations...)
-	n.controller.BeforeDeletion = s.BeforeDeletion
+	n.controller.Backup = s.Deletions()
 	n.metrics.Collect(s.Collect)
 	return s
 }

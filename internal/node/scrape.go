@@ -116,7 +116,7 @@ func unixSeconds(t time.Time) float64 {
 
 // scrapePartitions emits the metrics of the cluster's partitions and this broker's replicas.
 func (n *Node) scrapePartitions(emit metrics.Emit) {
-	image := n.raft.Image()
+	image := n.raft.Image().Visible()
 	own := n.countReplicas(emit)
 	own.emit(emit)
 	emit(metrics.Topics, float64(image.TopicCount()))
@@ -168,13 +168,18 @@ type replicaCounts struct {
 // countReplicas aggregates the replicas. If they are within the series limit, it also emits each one.
 func (n *Node) countReplicas(emit metrics.Emit) *replicaCounts {
 	c := new(replicaCounts)
-	n.replicas.All(func(*replica.Partition) bool {
-		c.total++
+	n.replicas.All(func(p *replica.Partition) bool {
+		if !p.IsHidden() {
+			c.total++
+		}
 		return true
 	})
 	perPartition := c.total <= n.metrics.Limits().Partitions
 	emit(metrics.PartitionSeries, metrics.Bool(perPartition))
 	n.replicas.All(func(p *replica.Partition) bool {
+		if p.IsHidden() {
+			return true
+		}
 		s := p.Stats()
 		c.add(n.store.Self(), s)
 		if perPartition {

@@ -221,6 +221,9 @@ func (n *Node) build(comps *components) {
 	n.disks = diskmonitor.New(diskmonitor.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Broker: n.brokerConfig,
 		FS: n.env.FS, Groups: n.groups, Now: n.env.Now, Logger: logger,
+		ReportCrowding: func(ctx context.Context, topics []metadata.TopicID) error {
+			return n.remoteStorage.ReportCrowding(ctx, topics)
+		},
 	})
 	n.disks.Register(n.transport)
 	registerDiskMetrics(n.metrics, n.disks)
@@ -249,8 +252,8 @@ func (n *Node) build(comps *components) {
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Shares: n.sharePartitions, Lag: n.lag.Load(), Registry: n.registry,
 		Authorizer: n.authorizer, FaultRules: n.env.Faults, Presence: n.env.Presence,
-		AwaitUploads: n.remoteStorage.AwaitUploads,
-		Metrics:      n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
+		Backup:  n.remoteStorage,
+		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
 		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated,

@@ -73,6 +73,8 @@ type CreateTopicsRequestCreatableTopic struct {
 	// Between brokers: the first 12 bytes of the new topic's ID. The requesting node chooses them, so that a retry is
 	// idempotent. If the field is zero, the controller chooses.
 	TopicId UUID // v7+, tag 10000, Jocko extension
+	// Between brokers: see TopicRecord.
+	IsAutomatic bool // v7+, tag 10001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -98,10 +100,18 @@ func (m *CreateTopicsRequestCreatableTopic) encode(e *Encoder, version int16) {
 		if version >= 7 && m.TopicId != (UUID{}) {
 			tags++
 		}
+		if version >= 7 && m.IsAutomatic {
+			tags++
+		}
 		e.UVarint(tags)
 		if version >= 7 && m.TopicId != (UUID{}) {
 			at := e.beginTag(10000)
 			e.UUID(m.TopicId)
+			e.endTag(at)
+		}
+		if version >= 7 && m.IsAutomatic {
+			at := e.beginTag(10001)
+			e.Bool(m.IsAutomatic)
 			e.endTag(at)
 		}
 	}
@@ -115,12 +125,15 @@ func (m *CreateTopicsRequestCreatableTopic) decode(d *Decoder, version int16) {
 	m.Assignments = decodeStructs(d, m.Assignments, d.arrayLen(flex, false, 6), version)
 	m.Configs = decodeStructs(d, m.Configs, d.arrayLen(flex, false, 3), version)
 	m.TopicId = UUID{}
+	m.IsAutomatic = false
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
 			switch {
 			case tag == 10000 && version >= 7:
 				m.TopicId = d.UUID()
+			case tag == 10001 && version >= 7:
+				m.IsAutomatic = d.Bool()
 			default:
 				d.skipRest()
 			}

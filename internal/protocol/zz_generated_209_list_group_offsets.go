@@ -5,14 +5,14 @@ package protocol
 // ListGroupOffsetsRequest is the request of API key 209, versions 0, flexible 0+.
 // The broker that serves kafka_exporter's metrics requests the groups of every coordinator, with their committed offsets.
 // So does the active controller, for a checkpoint of the backup.
+// Never reuse tags 1 and 2, which version 1.0.0 sends.
 type ListGroupOffsetsRequest struct {
-	// Requests Metadata and TopicId.
+	// Requests Metadata and TopicId, and the offsets in hidden topics.
 	IncludeDetails bool // v0+, tag 0
-	// Topics that are about to be deleted. For CloseMs, the coordinators reject the offsets that transactions commit in them.
-	ClosedTopics []UUID // v0+, tag 1
-	CloseMs      int32  // v0+, tag 2
 	// Requests SharePartitions.
 	IncludeShareState bool // v0+, tag 3
+	// The broker first applies the metadata log up to this entry.
+	MetadataOffset int64 // v0+, tag 4
 }
 
 // Default sets every field to Kafka's default.
@@ -50,13 +50,10 @@ func (m *ListGroupOffsetsRequest) encode(e *Encoder, _ int16) {
 	if m.IncludeDetails {
 		tags++
 	}
-	if len(m.ClosedTopics) > 0 {
-		tags++
-	}
-	if m.CloseMs != 0 {
-		tags++
-	}
 	if m.IncludeShareState {
+		tags++
+	}
+	if m.MetadataOffset != 0 {
 		tags++
 	}
 	e.UVarint(tags)
@@ -65,40 +62,31 @@ func (m *ListGroupOffsetsRequest) encode(e *Encoder, _ int16) {
 		e.Bool(m.IncludeDetails)
 		e.endTag(at)
 	}
-	if len(m.ClosedTopics) > 0 {
-		at := e.beginTag(1)
-		e.arrayLen(true, len(m.ClosedTopics), false)
-		e.uuids(m.ClosedTopics)
-		e.endTag(at)
-	}
-	if m.CloseMs != 0 {
-		at := e.beginTag(2)
-		e.Int32(m.CloseMs)
-		e.endTag(at)
-	}
 	if m.IncludeShareState {
 		at := e.beginTag(3)
 		e.Bool(m.IncludeShareState)
+		e.endTag(at)
+	}
+	if m.MetadataOffset != 0 {
+		at := e.beginTag(4)
+		e.Int64(m.MetadataOffset)
 		e.endTag(at)
 	}
 }
 
 func (m *ListGroupOffsetsRequest) decode(d *Decoder, _ int16) {
 	m.IncludeDetails = false
-	m.ClosedTopics = m.ClosedTopics[:0]
-	m.CloseMs = 0
 	m.IncludeShareState = false
+	m.MetadataOffset = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.IncludeDetails = d.Bool()
-		case tag == 1:
-			m.ClosedTopics = d.uuids(m.ClosedTopics, d.arrayLen(true, false, 16))
-		case tag == 2:
-			m.CloseMs = d.Int32()
 		case tag == 3:
 			m.IncludeShareState = d.Bool()
+		case tag == 4:
+			m.MetadataOffset = d.Int64()
 		default:
 			d.skipRest()
 		}
@@ -186,7 +174,7 @@ type ListGroupOffsetsResponseGroup struct {
 	GroupId string                           // v0+
 	Members int32                            // v0+
 	Offsets []ListGroupOffsetsResponseOffset // v0+
-	// Those of ClosedTopics in which an open transaction has an offset of the group.
+	// The deleted topics in which an open transaction has an offset of the group.
 	PendingTopics []UUID // v0+, tag 0
 	// The partitions for which a share group has state.
 	SharePartitions []ListGroupOffsetsResponseSharePartition // v0+, tag 1

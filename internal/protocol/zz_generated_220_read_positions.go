@@ -9,9 +9,9 @@ type ReadPositionsRequest struct {
 	MetadataOffset int64 // v0+
 	// The random ID of a round for which the broker pins the partitions, or 0 to pin nothing. See replica.Pin.
 	PinningRound int64 // v0+
-	// The pinned partitions also reject producers for this long, because their topics are about to be deleted.
-	CloseMs    int32                           // v0+
-	Partitions []ReadPositionsRequestPartition // v0+
+	// Only a controller of version 1.0.0 sets this field, and brokers ignore it.
+	RetiredCloseMs int32                           // v0+
+	Partitions     []ReadPositionsRequestPartition // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -47,7 +47,7 @@ func (m *ReadPositionsRequest) Decode(d *Decoder, version int16) error {
 func (m *ReadPositionsRequest) encode(e *Encoder, version int16) {
 	e.Int64(m.MetadataOffset)
 	e.Int64(m.PinningRound)
-	e.Int32(m.CloseMs)
+	e.Int32(m.RetiredCloseMs)
 	e.arrayLen(true, len(m.Partitions), false)
 	for i := range m.Partitions {
 		m.Partitions[i].encode(e, version)
@@ -58,7 +58,7 @@ func (m *ReadPositionsRequest) encode(e *Encoder, version int16) {
 func (m *ReadPositionsRequest) decode(d *Decoder, version int16) {
 	m.MetadataOffset = d.Int64()
 	m.PinningRound = d.Int64()
-	m.CloseMs = d.Int32()
+	m.RetiredCloseMs = d.Int32()
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(true, false, 21), version)
 	d.skipTags()
 }
@@ -141,7 +141,7 @@ type ReadPositionsResponsePartition struct {
 	Problem string // v0+
 	// The epoch in which the broker leads the partition.
 	LeaderEpoch int32 // v0+
-	// The log start offset, as clients see it.
+	// The first offset that the partition still has.
 	Start int64 // v0+
 	// The high watermark, and the leader epoch of the offset before it.
 	End       int64 // v0+
@@ -150,6 +150,8 @@ type ReadPositionsResponsePartition struct {
 	Stable int64 // v0+
 	// What the partition holds, which decides when the controller reads its end. Only a request that pins receives it.
 	Content int8 // v0+
+	// The log start offset as clients see it, if a trim hides records from Start on. Otherwise 0.
+	TrimmedTo int64 // v0+, tag 0
 }
 
 // The values of ReadPositionsResponsePartition.Content.
@@ -177,7 +179,16 @@ func (m *ReadPositionsResponsePartition) encode(e *Encoder, _ int16) {
 	e.Int32(m.LastEpoch)
 	e.Int64(m.Stable)
 	e.Int8(m.Content)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.TrimmedTo != 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.TrimmedTo != 0 {
+		at := e.beginTag(0)
+		e.Int64(m.TrimmedTo)
+		e.endTag(at)
+	}
 }
 
 func (m *ReadPositionsResponsePartition) decode(d *Decoder, _ int16) {
@@ -188,5 +199,15 @@ func (m *ReadPositionsResponsePartition) decode(d *Decoder, _ int16) {
 	m.LastEpoch = d.Int32()
 	m.Stable = d.Int64()
 	m.Content = d.Int8()
-	d.skipTags()
+	m.TrimmedTo = 0
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.TrimmedTo = d.Int64()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }

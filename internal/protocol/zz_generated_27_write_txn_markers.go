@@ -121,6 +121,8 @@ type WriteTxnMarkersRequestWritableTxnMarkerTopic struct {
 	PartitionIndexes []int32 // v0+
 	// Between brokers, before transaction version 2: the leader epoch that each partition must have.
 	LeaderEpochs []int32 // v1+, tag 1000, Jocko extension
+	// Between brokers: the topic that the coordinator knows by that name.
+	TopicId UUID // v1+, tag 1001, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -136,11 +138,19 @@ func (m *WriteTxnMarkersRequestWritableTxnMarkerTopic) encode(e *Encoder, _ int1
 	if len(m.LeaderEpochs) > 0 {
 		tags++
 	}
+	if m.TopicId != (UUID{}) {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.LeaderEpochs) > 0 {
 		at := e.beginTag(1000)
 		e.arrayLen(true, len(m.LeaderEpochs), false)
 		e.int32s(m.LeaderEpochs)
+		e.endTag(at)
+	}
+	if m.TopicId != (UUID{}) {
+		at := e.beginTag(1001)
+		e.UUID(m.TopicId)
 		e.endTag(at)
 	}
 }
@@ -149,11 +159,14 @@ func (m *WriteTxnMarkersRequestWritableTxnMarkerTopic) decode(d *Decoder, _ int1
 	m.Name = d.string(true, m.Name)
 	m.PartitionIndexes = d.int32s(m.PartitionIndexes, d.arrayLen(true, false, 4))
 	m.LeaderEpochs = m.LeaderEpochs[:0]
+	m.TopicId = UUID{}
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.LeaderEpochs = d.int32s(m.LeaderEpochs, d.arrayLen(true, false, 4))
+		case tag == 1001:
+			m.TopicId = d.UUID()
 		default:
 			d.skipRest()
 		}

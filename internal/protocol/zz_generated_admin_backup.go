@@ -82,6 +82,8 @@ type DescribeBackupResponse struct {
 	// Those of Topics that are being backed up and are not late, so that a deletion can be expected to upload the rest. The list is
 	// empty while the backup has a problem.
 	IncludedTopics []string // v0+
+	// The records that clients no longer see, and that stay on the disks until the backup has them.
+	Pending []PendingTopic // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -139,6 +141,10 @@ func (m *DescribeBackupResponse) encode(e *Encoder, version int16) {
 	e.Int64(m.GraceUntilMs)
 	e.arrayLen(true, len(m.IncludedTopics), false)
 	e.strings(true, m.IncludedTopics)
+	e.arrayLen(true, len(m.Pending), false)
+	for i := range m.Pending {
+		m.Pending[i].encode(e, version)
+	}
 	e.UVarint(0)
 }
 
@@ -158,10 +164,11 @@ func (m *DescribeBackupResponse) decode(d *Decoder, version int16) {
 	m.RequestsPerMonth = d.Int64()
 	m.IsVersioned = d.Bool()
 	m.TopicsCompleteMs = d.int64s(m.TopicsCompleteMs, d.arrayLen(true, false, 8))
-	m.Restores = decodeStructs(d, m.Restores, d.arrayLen(true, false, 36), version)
+	m.Restores = decodeStructs(d, m.Restores, d.arrayLen(true, false, 68), version)
 	m.GraceRetentionMs = d.Int64()
 	m.GraceUntilMs = d.Int64()
 	m.IncludedTopics = d.strings(true, m.IncludedTopics, d.arrayLen(true, false, 1))
+	m.Pending = decodeStructs(d, m.Pending, d.arrayLen(true, false, 36), version)
 	d.skipTags()
 }
 
@@ -177,6 +184,9 @@ type DescribeBackupResponseRestore struct {
 	// The offsets that the checkpoint has and the restored topic lacks.
 	LostOffsets int64    // v0+
 	Problems    []string // v0+
+	TopicId     UUID     // v0+
+	// The ID of the topic that the restored one will replace, or zero.
+	ReplacedId UUID // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -193,6 +203,8 @@ func (m *DescribeBackupResponseRestore) encode(e *Encoder, _ int16) {
 	e.Int64(m.LostOffsets)
 	e.arrayLen(true, len(m.Problems), false)
 	e.strings(true, m.Problems)
+	e.UUID(m.TopicId)
+	e.UUID(m.ReplacedId)
 	e.UVarint(0)
 }
 
@@ -204,6 +216,8 @@ func (m *DescribeBackupResponseRestore) decode(d *Decoder, _ int16) {
 	m.Bytes = d.Int64()
 	m.LostOffsets = d.Int64()
 	m.Problems = d.strings(true, m.Problems, d.arrayLen(true, false, 1))
+	m.TopicId = d.UUID()
+	m.ReplacedId = d.UUID()
 	d.skipTags()
 }
 
@@ -306,8 +320,8 @@ func (m *ListBackupResponse) encode(e *Encoder, version int16) {
 
 func (m *ListBackupResponse) decode(d *Decoder, version int16) {
 	m.BackupId = d.string(true, m.BackupId)
-	m.Checkpoints = decodeStructs(d, m.Checkpoints, d.arrayLen(true, false, 18), version)
-	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 87), version)
+	m.Checkpoints = decodeStructs(d, m.Checkpoints, d.arrayLen(true, false, 19), version)
+	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 105), version)
 	m.Notes = d.strings(true, m.Notes, d.arrayLen(true, false, 1))
 	d.skipTags()
 }
@@ -366,6 +380,9 @@ type CheckpointBackupResponse struct {
 	TimeMs     int64 // v0+
 	// What that checkpoint lacks.
 	Blockers []string // v0+
+	// The checkpoint before it, which was written for the trimmed records of these topics, or 0.
+	UntrimmedCheckpoint int64    // v0+
+	TrimmedTopics       []string // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -404,6 +421,9 @@ func (m *CheckpointBackupResponse) encode(e *Encoder, _ int16) {
 	e.Int64(m.TimeMs)
 	e.arrayLen(true, len(m.Blockers), false)
 	e.strings(true, m.Blockers)
+	e.Int64(m.UntrimmedCheckpoint)
+	e.arrayLen(true, len(m.TrimmedTopics), false)
+	e.strings(true, m.TrimmedTopics)
 	e.UVarint(0)
 }
 
@@ -412,6 +432,8 @@ func (m *CheckpointBackupResponse) decode(d *Decoder, _ int16) {
 	m.Checkpoint = d.Int64()
 	m.TimeMs = d.Int64()
 	m.Blockers = d.strings(true, m.Blockers, d.arrayLen(true, false, 1))
+	m.UntrimmedCheckpoint = d.Int64()
+	m.TrimmedTopics = d.strings(true, m.TrimmedTopics, d.arrayLen(true, false, 1))
 	d.skipTags()
 }
 
@@ -612,7 +634,7 @@ func (m *ExpireBackupResponse) encode(e *Encoder, version int16) {
 
 func (m *ExpireBackupResponse) decode(d *Decoder, version int16) {
 	m.BackupId = d.string(true, m.BackupId)
-	m.Checkpoints = decodeStructs(d, m.Checkpoints, d.arrayLen(true, false, 18), version)
+	m.Checkpoints = decodeStructs(d, m.Checkpoints, d.arrayLen(true, false, 19), version)
 	m.Notes = d.strings(true, m.Notes, d.arrayLen(true, false, 1))
 	d.skipTags()
 }
@@ -639,9 +661,13 @@ type RestoreTopicsRequest struct {
 	AcceptLoss bool // v0+
 	// Restore although the estimated size exceeds the free space.
 	IgnoreSpace bool // v0+
-	// An existing topic is backed up and deleted, and is no blocker. This needs DELETE on the existing topic.
+	// The restored topic takes the place of an existing one, which is deleted. This needs DELETE on the existing topic.
 	Replace bool // v0+
 	DryRun  bool // v0+
+	// The IDs of the existing topics that Replace may delete, even if it is not evident that the operator means them.
+	DiscardedIds []UUID // v0+
+	// AtMs was given as an age, so a repeated command has a later time.
+	IsAtRelative bool // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -688,6 +714,9 @@ func (m *RestoreTopicsRequest) encode(e *Encoder, _ int16) {
 	e.Bool(m.IgnoreSpace)
 	e.Bool(m.Replace)
 	e.Bool(m.DryRun)
+	e.arrayLen(true, len(m.DiscardedIds), false)
+	e.uuids(m.DiscardedIds)
+	e.Bool(m.IsAtRelative)
 	e.UVarint(0)
 }
 
@@ -704,6 +733,8 @@ func (m *RestoreTopicsRequest) decode(d *Decoder, _ int16) {
 	m.IgnoreSpace = d.Bool()
 	m.Replace = d.Bool()
 	m.DryRun = d.Bool()
+	m.DiscardedIds = d.uuids(m.DiscardedIds, d.arrayLen(true, false, 16))
+	m.IsAtRelative = d.Bool()
 	d.skipTags()
 }
 
@@ -726,6 +757,8 @@ type RestoreTopicsResponse struct {
 	RunningGroups []string // v0+
 	// The Kafka Streams applications that must delete their local state.
 	StreamsApplications []string // v0+
+	// Blockers has only deleted topics whose last records are still being saved, so the same request will succeed later.
+	IsEarly bool // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -778,6 +811,7 @@ func (m *RestoreTopicsResponse) encode(e *Encoder, version int16) {
 	e.strings(true, m.RunningGroups)
 	e.arrayLen(true, len(m.StreamsApplications), false)
 	e.strings(true, m.StreamsApplications)
+	e.Bool(m.IsEarly)
 	e.UVarint(0)
 }
 
@@ -787,12 +821,13 @@ func (m *RestoreTopicsResponse) decode(d *Decoder, version int16) {
 	m.TimeMs = d.Int64()
 	m.Blockers = d.strings(true, m.Blockers, d.arrayLen(true, false, 1))
 	m.Notes = d.strings(true, m.Notes, d.arrayLen(true, false, 1))
-	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 87), version)
+	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 105), version)
 	m.AclCount = d.Int32()
 	m.QuotaCount = d.Int32()
 	m.Acls = d.strings(true, m.Acls, d.arrayLen(true, false, 1))
 	m.RunningGroups = d.strings(true, m.RunningGroups, d.arrayLen(true, false, 1))
 	m.StreamsApplications = d.strings(true, m.StreamsApplications, d.arrayLen(true, false, 1))
+	m.IsEarly = d.Bool()
 	d.skipTags()
 }
 
@@ -891,7 +926,7 @@ func (m *CancelRestoreResponse) encode(e *Encoder, version int16) {
 }
 
 func (m *CancelRestoreResponse) decode(d *Decoder, version int16) {
-	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 87), version)
+	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 105), version)
 	d.skipTags()
 }
 
@@ -1000,6 +1035,166 @@ func (m *AcceptTierLossResponse) decode(d *Decoder, _ int16) {
 	d.skipTags()
 }
 
+// AbandonTopicsRequest is the request of API key 348, versions 0, flexible 0+.
+// Removes deleted topics from the disks, although the backup lacks some of their records.
+type AbandonTopicsRequest struct {
+	// Names or topic IDs.
+	Topics []string // v0+
+	DryRun bool     // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *AbandonTopicsRequest) Default() {
+	*m = AbandonTopicsRequest{}
+}
+
+// NewAbandonTopicsRequest returns a AbandonTopicsRequest with Kafka's defaults.
+func NewAbandonTopicsRequest() *AbandonTopicsRequest {
+	m := new(AbandonTopicsRequest)
+	m.Default()
+	return m
+}
+
+// Key returns the API key.
+func (*AbandonTopicsRequest) Key() Key { return AbandonTopics }
+
+// IsResponse reports whether the message is a response.
+func (*AbandonTopicsRequest) IsResponse() bool { return false }
+
+// Encode appends the message in the given version.
+func (m *AbandonTopicsRequest) Encode(e *Encoder, version int16) { m.encode(e, version) }
+
+// Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
+func (m *AbandonTopicsRequest) Decode(d *Decoder, version int16) error {
+	if version < 0 || version > 0 {
+		return ErrUnsupportedVersion
+	}
+	m.decode(d, version)
+	return d.Err()
+}
+
+func (m *AbandonTopicsRequest) encode(e *Encoder, _ int16) {
+	e.arrayLen(true, len(m.Topics), false)
+	e.strings(true, m.Topics)
+	e.Bool(m.DryRun)
+	e.UVarint(0)
+}
+
+func (m *AbandonTopicsRequest) decode(d *Decoder, _ int16) {
+	m.Topics = d.strings(true, m.Topics, d.arrayLen(true, false, 1))
+	m.DryRun = d.Bool()
+	d.skipTags()
+}
+
+// AbandonTopicsResponse is the response of API key 348, versions 0, flexible 0+.
+type AbandonTopicsResponse struct {
+	Topics []PendingTopic // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *AbandonTopicsResponse) Default() {
+	*m = AbandonTopicsResponse{}
+}
+
+// NewAbandonTopicsResponse returns a AbandonTopicsResponse with Kafka's defaults.
+func NewAbandonTopicsResponse() *AbandonTopicsResponse {
+	m := new(AbandonTopicsResponse)
+	m.Default()
+	return m
+}
+
+// Key returns the API key.
+func (*AbandonTopicsResponse) Key() Key { return AbandonTopics }
+
+// IsResponse reports whether the message is a response.
+func (*AbandonTopicsResponse) IsResponse() bool { return true }
+
+// Encode appends the message in the given version.
+func (m *AbandonTopicsResponse) Encode(e *Encoder, version int16) { m.encode(e, version) }
+
+// Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
+func (m *AbandonTopicsResponse) Decode(d *Decoder, version int16) error {
+	if version < 0 || version > 0 {
+		return ErrUnsupportedVersion
+	}
+	m.decode(d, version)
+	return d.Err()
+}
+
+func (m *AbandonTopicsResponse) encode(e *Encoder, version int16) {
+	e.arrayLen(true, len(m.Topics), false)
+	for i := range m.Topics {
+		m.Topics[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *AbandonTopicsResponse) decode(d *Decoder, version int16) {
+	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 36), version)
+	d.skipTags()
+}
+
+// PendingTopic is a message of its own, versions 0, flexible 0+.
+// A topic whose hidden records wait for the backup.
+type PendingTopic struct {
+	Name    string // v0+
+	TopicId UUID   // v0+
+	// deleted, replaced or trimmed.
+	Reason  string // v0+
+	SinceMs int64  // v0+
+	// The offsets that wait. For a deleted topic, it is 0 until the first attempt has ended.
+	Offsets int64 // v0+
+	// Why a deleted topic is not saved yet.
+	Problem string // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *PendingTopic) Default() {
+	*m = PendingTopic{}
+}
+
+// NewPendingTopic returns a PendingTopic with Kafka's defaults.
+func NewPendingTopic() *PendingTopic {
+	m := new(PendingTopic)
+	m.Default()
+	return m
+}
+
+// Versions returns the lowest and the highest version.
+func (*PendingTopic) Versions() (lo, hi int16) { return 0, 0 }
+
+// Encode appends the message in the given version.
+func (m *PendingTopic) Encode(e *Encoder, version int16) { m.encode(e, version) }
+
+// Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
+func (m *PendingTopic) Decode(d *Decoder, version int16) error {
+	if version < 0 || version > 0 {
+		return ErrUnsupportedVersion
+	}
+	m.decode(d, version)
+	return d.Err()
+}
+
+func (m *PendingTopic) encode(e *Encoder, _ int16) {
+	e.string(true, m.Name)
+	e.UUID(m.TopicId)
+	e.string(true, m.Reason)
+	e.Int64(m.SinceMs)
+	e.Int64(m.Offsets)
+	e.string(true, m.Problem)
+	e.UVarint(0)
+}
+
+func (m *PendingTopic) decode(d *Decoder, _ int16) {
+	m.Name = d.string(true, m.Name)
+	m.TopicId = d.UUID()
+	m.Reason = d.string(true, m.Reason)
+	m.SinceMs = d.Int64()
+	m.Offsets = d.Int64()
+	m.Problem = d.string(true, m.Problem)
+	d.skipTags()
+}
+
 // RestoredTopic is a message of its own, versions 0, flexible 0+.
 // A topic of a restore or of a listing.
 type RestoredTopic struct {
@@ -1026,6 +1221,12 @@ type RestoredTopic struct {
 	// The ID and the size of the existing topic that the restore deletes, or zero.
 	ReplacedId      UUID  // v0+
 	ReplacedOffsets int64 // v0+
+	// The ID of the existing topic that Replace deletes only if DiscardedIds has that ID, or zero.
+	DiscardableId UUID // v0+
+	// In a listing: a restore has deleted the topic, in order to take its name.
+	WasReplaced bool // v0+
+	// In a listing: the existing topics that were restored from this one.
+	RestoredAs []string // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -1072,6 +1273,10 @@ func (m *RestoredTopic) encode(e *Encoder, _ int16) {
 	e.string(true, m.Inexact)
 	e.UUID(m.ReplacedId)
 	e.Int64(m.ReplacedOffsets)
+	e.UUID(m.DiscardableId)
+	e.Bool(m.WasReplaced)
+	e.arrayLen(true, len(m.RestoredAs), false)
+	e.strings(true, m.RestoredAs)
 	e.UVarint(0)
 }
 
@@ -1091,6 +1296,9 @@ func (m *RestoredTopic) decode(d *Decoder, _ int16) {
 	m.Inexact = d.string(true, m.Inexact)
 	m.ReplacedId = d.UUID()
 	m.ReplacedOffsets = d.Int64()
+	m.DiscardableId = d.UUID()
+	m.WasReplaced = d.Bool()
+	m.RestoredAs = d.strings(true, m.RestoredAs, d.arrayLen(true, false, 1))
 	d.skipTags()
 }
 
@@ -1100,6 +1308,8 @@ type ListedCheckpoint struct {
 	Number    int64 // v0+
 	TimeMs    int64 // v0+
 	IsInexact bool  // v0+
+	// The checkpoint still has the records that were trimmed shortly before it.
+	IsUntrimmed bool // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -1133,6 +1343,7 @@ func (m *ListedCheckpoint) encode(e *Encoder, _ int16) {
 	e.Int64(m.Number)
 	e.Int64(m.TimeMs)
 	e.Bool(m.IsInexact)
+	e.Bool(m.IsUntrimmed)
 	e.UVarint(0)
 }
 
@@ -1140,5 +1351,6 @@ func (m *ListedCheckpoint) decode(d *Decoder, _ int16) {
 	m.Number = d.Int64()
 	m.TimeMs = d.Int64()
 	m.IsInexact = d.Bool()
+	m.IsUntrimmed = d.Bool()
 	d.skipTags()
 }

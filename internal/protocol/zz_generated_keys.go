@@ -45,6 +45,7 @@ const (
 	ReadPositions                         Key = 220
 	HoldCommits                           Key = 221
 	ReadClock                             Key = 222
+	HideRecords                           Key = 223
 	InitProducerId                        Key = 22
 	OffsetForLeaderEpoch                  Key = 23
 	AddPartitionsToTxn                    Key = 24
@@ -120,6 +121,7 @@ const (
 	RestoreTopics                         Key = 345
 	CancelRestore                         Key = 346
 	AcceptTierLoss                        Key = 347
+	AbandonTopics                         Key = 348
 	DescribeBalancing                     Key = 310
 	PreviewBalancing                      Key = 311
 	StartBalancing                        Key = 312
@@ -229,6 +231,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewHoldCommitsRequest() }, func() Message { return NewHoldCommitsResponse() }},
 	ReadClock: {"ReadClock", 0, 0, 0,
 		func() Message { return NewReadClockRequest() }, func() Message { return NewReadClockResponse() }},
+	HideRecords: {"HideRecords", 0, 0, 0,
+		func() Message { return NewHideRecordsRequest() }, func() Message { return NewHideRecordsResponse() }},
 	InitProducerId: {"InitProducerId", 0, 5, 2,
 		func() Message { return NewInitProducerIdRequest() }, func() Message { return NewInitProducerIdResponse() }},
 	OffsetForLeaderEpoch: {"OffsetForLeaderEpoch", 2, 4, 4,
@@ -379,6 +383,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewCancelRestoreRequest() }, func() Message { return NewCancelRestoreResponse() }},
 	AcceptTierLoss: {"AcceptTierLoss", 0, 0, 0,
 		func() Message { return NewAcceptTierLossRequest() }, func() Message { return NewAcceptTierLossResponse() }},
+	AbandonTopics: {"AbandonTopics", 0, 0, 0,
+		func() Message { return NewAbandonTopicsRequest() }, func() Message { return NewAbandonTopicsResponse() }},
 	DescribeBalancing: {"DescribeBalancing", 0, 0, 0,
 		func() Message { return NewDescribeBalancingRequest() }, func() Message { return NewDescribeBalancingResponse() }},
 	PreviewBalancing: {"PreviewBalancing", 0, 0, 0,

@@ -37,6 +37,10 @@ func NewMetadataRecord(recordType int16) Record {
 		return NewRemoveDelegationTokenRecord()
 	case 12:
 		return NewFeatureLevelRecord()
+	case 112:
+		return NewHiddenTopicRecord()
+	case 113:
+		return NewTrimRecord()
 	case 103:
 		return NewBrokerIntentRecord()
 	case 104:

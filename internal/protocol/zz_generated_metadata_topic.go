@@ -7,6 +7,8 @@ package protocol
 type TopicRecord struct {
 	Name    string // v0+
 	TopicId UUID   // v0+
+	// A client has caused the creation only by using the name (auto.create.topics.enable).
+	IsAutomatic bool // v0+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -42,13 +44,32 @@ func (m *TopicRecord) Decode(d *Decoder, version int16) error {
 func (m *TopicRecord) encode(e *Encoder, _ int16) {
 	e.string(true, m.Name)
 	e.UUID(m.TopicId)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.IsAutomatic {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.IsAutomatic {
+		at := e.beginTag(1000)
+		e.Bool(m.IsAutomatic)
+		e.endTag(at)
+	}
 }
 
 func (m *TopicRecord) decode(d *Decoder, _ int16) {
 	m.Name = d.string(true, m.Name)
 	m.TopicId = d.UUID()
-	d.skipTags()
+	m.IsAutomatic = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.IsAutomatic = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // RemoveTopicRecord is the metadata record of type 9, versions 0, flexible 0+.

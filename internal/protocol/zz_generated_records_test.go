@@ -6,6 +6,7 @@ import "github.com/travisjeffery/jocko/internal/protocol"
 
 // records has a constructor for everything but requests and responses.
 var records = []func() body{
+	func() body { return protocol.NewPendingTopic() },
 	func() body { return protocol.NewRestoredTopic() },
 	func() body { return protocol.NewListedCheckpoint() },
 	func() body { return protocol.NewBalancerGoal() },
@@ -47,6 +48,8 @@ var records = []func() body{
 	func() body { return protocol.NewDelegationTokenRecord() },
 	func() body { return protocol.NewRemoveDelegationTokenRecord() },
 	func() body { return protocol.NewFeatureLevelRecord() },
+	func() body { return protocol.NewHiddenTopicRecord() },
+	func() body { return protocol.NewTrimRecord() },
 	func() body { return protocol.NewBrokerIntentRecord() },
 	func() body { return protocol.NewTopicIntentRecord() },
 	func() body { return protocol.NewRebalanceRecord() },

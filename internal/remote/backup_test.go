@@ -131,16 +131,17 @@ func TestPurgedTombstoneReplacesTheChain(t *testing.T) {
 func TestDeletionBeforeTheUploadReplacesTheChain(t *testing.T) {
 	var log reasonLog
 	withSite(t, 1, func(s *site) {
-		s.CreateTopic("t", 1)
+		s.CreateTopic("t", 1, jockotest.TopicConfig("retention.ms", "60000"))
 		s.produce("t", "a")
 		s.checkpoint()
 		s.duringOutage(func() {
-			s.produce("t", "deleted b")
-			s.trim("t", 2)
+			s.produce("t", "expired")
+			time.Sleep(2 * time.Minute)
+			s.produce("t", "b")
 		})
 		s.expect(s.readCopy("t", s.checkpoint()), "[2:b]")
 		s.expect(log.last(), "DEBUG records were deleted before their upload")
-	}, log.option())
+	}, log.option(), fastRetention)
 }
 
 func TestDivergedLogReplacesTheChain(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // Operations lists the admin operations that Storage.Serve serves.
 var Operations = []protocol.Key{
 	protocol.CheckpointBackup, protocol.ResetBackup, protocol.ExpireBackup, protocol.RestoreTopics, protocol.CancelRestore,
-	protocol.ListBackup, protocol.AcceptTierLoss,
+	protocol.ListBackup, protocol.AcceptTierLoss, protocol.AbandonTopics,
 }
 
 // Serve is the controller.OperationHandler of Operations.
@@ -42,6 +42,8 @@ func (s *Storage) dispatch(ctx context.Context, request protocol.Message) (proto
 		return asMessage(s.checkpointer.Reset(ctx, m.DryRun))
 	case *protocol.ExpireBackupRequest:
 		return asMessage(s.checkpointer.Expire(ctx, m.DryRun))
+	case *protocol.AbandonTopicsRequest:
+		return asMessage(s.checkpointer.Abandon(ctx, m.Topics, m.DryRun))
 	case *protocol.RestoreTopicsRequest:
 		return asMessage(s.restorer.Restore(ctx, m))
 	case *protocol.CancelRestoreRequest:
@@ -70,7 +72,7 @@ func needsOwnBucket(request protocol.Message) bool {
 	switch m := request.(type) {
 	case *protocol.RestoreTopicsRequest:
 		return m.Url == ""
-	case *protocol.CancelRestoreRequest:
+	case *protocol.CancelRestoreRequest, *protocol.AbandonTopicsRequest:
 		return false
 	}
 	return true

@@ -26,12 +26,13 @@ func TestDeletedTopicReturns(t *testing.T) {
 		check(s.beginTransaction("t", "aborted").EndTransaction(ctx, kgo.TryAbort))
 		time.Sleep(time.Second)
 		committed := s.beginTransaction("t", "b")
-		s.beginTransaction("t", "open") // the last stable offset stays between b and its marker
+		open := s.beginTransaction("t", "open") // the last stable offset stays between b and its marker
 		check(committed.EndTransaction(ctx, kgo.TryCommit))
 		check(s.adm.CommitAllOffsets(ctx, "g", offsetIn("t", 4)))
 		s.checkpoint()
 		s.deleteTopic("t")
 		time.Sleep(2 * interval)
+		s.abort(open)
 
 		result := s.do(change{Topics: []string{"t"}})
 		s.expect(result.Topics[0].Retention, "[retention.ms=604800000]")

@@ -62,6 +62,21 @@ func TestUndoneDeletionKeepsAShareGroupsBacklog(t *testing.T) {
 	}, rareCheckpoints)
 }
 
+func TestRollbackReturnsAShareGroupToItsBacklog(t *testing.T) {
+	withSite(t, 3, func(s *site) {
+		s.finishJobs()
+		s.produce("t", "a b")
+		before := s.checkpoint()
+		s.produce("t", "bad")
+		w := s.startWorker()
+		s.expect(w.work(), "[2:a 3:b 4:bad]")
+		w.client.Close()
+
+		s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: before})
+		s.expect(s.startWorker().work(), "[2:a 3:b]")
+	}, rareCheckpoints)
+}
+
 func TestRestoredClusterKeepsAShareGroupsBacklog(t *testing.T) {
 	withSite(t, 1, func(s *site) {
 		s.finishJobs()

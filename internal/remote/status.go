@@ -15,6 +15,7 @@ func (s *Storage) Describe(ctx context.Context, topics []string) checkpoint.Stat
 	s.checkpointer.Probe(ctx, len(topics) > 0)
 	img := s.opts.Store.Image()
 	status := s.describeBackup(img)
+	status.Pending = checkpoint.ListPending(img)
 	status.Restores = s.restorer.Describe(ctx, img, topics)
 	s.checkpointer.DescribeTopics(img, topics, &status)
 	return status
@@ -39,6 +40,7 @@ func (s *Storage) Faults() (faults []health.Fault) {
 	if status := s.checkpointer.Describe(s.opts.Store.Image()); status.State == checkpoint.StateFailing {
 		add(health.BackupFailing, status.Problem)
 	}
+	add(health.BackupFailing, s.checkpointer.ListStuckDeletions(s.opts.Store.Image())...)
 	add(health.RestoreFailing, s.restorer.ListProblems()...)
 	add(health.TierUploadFailing, s.uploader.ListUploadProblems()...)
 	add(health.TierUnreadable, s.uploader.ListReadProblems()...)

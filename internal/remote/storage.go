@@ -106,6 +106,7 @@ func New(o Options) *Storage {
 // Register adds the handlers of other nodes' requests.
 func (s *Storage) Register(h rpc.Handlers) {
 	s.uploader.Register(h)
+	s.checkpointer.Register(h)
 	s.restorer.Register(h)
 }
 
@@ -154,7 +155,18 @@ func (s *Storage) AwaitUploads(ctx context.Context, partitions []*replica.Partit
 	s.uploader.AwaitUploads(ctx, partitions)
 }
 
-// BeforeDeletion is checkpoint.Checkpointer.BeforeDeletion.
-func (s *Storage) BeforeDeletion(ctx context.Context, topics []metadata.TopicID) (unsaved []metadata.TopicID) {
-	return s.checkpointer.BeforeDeletion(ctx, topics)
+// KeepsTrimmed is checkpoint.Checkpointer.KeepsTrimmed.
+func (s *Storage) KeepsTrimmed(p *replica.Partition) bool { return s.checkpointer.KeepsTrimmed(p) }
+
+// HideRecords is checkpoint.Checkpointer.HideRecords.
+func (s *Storage) HideRecords(ctx context.Context, trims []protocol.HideRecordsRequestTrim) error {
+	return s.checkpointer.HideRecords(ctx, trims)
 }
+
+// ReportCrowding is checkpoint.Checkpointer.ReportCrowding.
+func (s *Storage) ReportCrowding(ctx context.Context, topics []metadata.TopicID) error {
+	return s.checkpointer.ReportCrowding(ctx, topics)
+}
+
+// Deletions returns what the controller needs in order to delete backed-up topics.
+func (s *Storage) Deletions() controller.Backup { return s.checkpointer }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -54,21 +53,6 @@ func TestTopicThatNoCheckpointHadIsSavedAtItsDeletion(t *testing.T) {
 	}, rareCheckpoints)
 }
 
-func TestOnlyTheTopicWithAnOpenTransactionIsUnsaved(t *testing.T) {
-	withSite(t, 1, func(s *site) {
-		s.checkpoint()
-		s.CreateTopic("t", 1)
-		s.CreateTopic("quiet", 1)
-		s.produce("t", "a")
-		s.beginTransaction("t", "open")
-		deleted := must(s.adm.DeleteTopics(s.t.Context(), "t", "quiet"))
-		s.expectText(deleted["t"].ErrMessage, "could not be backed up")
-		s.expect(deleted["quiet"].ErrMessage, "")
-		s.expectText(s.do(change{Topics: []string{"t"}}).Topics[0].Inexact, "still open when the topic was deleted")
-		s.expect(s.read("t"), "[0:a]")
-	}, rareCheckpoints)
-}
-
 func TestFinalCheckpointExpiresWithItsObjects(t *testing.T) {
 	withSite(t, 1, func(s *site) {
 		s.checkpoint()
@@ -82,132 +66,6 @@ func TestFinalCheckpointExpiresWithItsObjects(t *testing.T) {
 		s.expect(s.listObjects(), "[]")
 		s.expect(must(filepath.Glob(filepath.Join(s.dir, "checkpoints", "*", "*final*"))), "[]")
 	}, jockotest.Config("backup.retention.ms", "70000"))
-}
-
-func TestDeletionWarnsIfTheBucketIsDown(t *testing.T) {
-	withSite(t, 1, func(s *site) {
-		s.CreateTopic("t", 1)
-		s.CreateTopic("excluded", 1, jockotest.TopicConfig("backup.enable", "false"))
-		s.produce("t", "a")
-		s.checkpoint()
-		s.produce("t", "lost")
-		s.duringOutage(func() {
-			s.expectText(must(s.adm.DeleteTopic(s.t.Context(), "t")).ErrMessage, "could not be backed up")
-			s.expect(must(s.adm.DeleteTopic(s.t.Context(), "excluded")).ErrMessage, "")
-		})
-		s.expectText(s.plan(change{Topics: []string{"t"}}).Topics[0].Inexact, "deleted while its last records could not be uploaded")
-		s.expect(s.readCopy("t", 0), "[0:a]")
-	}, rareCheckpoints)
-}
-
-func TestReplacementKeepsBothTopics(t *testing.T) {
-	withSite(t, 3, func(s *site) {
-		s.checkpoint()
-		s.CreateTopic("t", 1)
-		s.produce("t", "a b")
-		s.commitOffset("g", "t", 2)
-		s.deleteTopic("t")
-		s.CreateTopic("t", 3, jockotest.TopicConfig("max.message.bytes", "5000"))
-		s.produce("t", "new")
-		s.commitOffset("g", "t", 1)
-		s.expectText(s.plan(change{Topics: []string{"t"}}).Blockers, "--replace")
-
-		replace := change{Topics: []string{"t"}, Replace: true}
-		s.duringOutage(func() {
-			_, err := s.try(replace)
-			s.expect(err != nil, "true")
-		})
-		s.expect(s.read("t"), "[0:new]")
-
-		replaced := s.do(replace).Topics[0]
-		s.expect(replaced.ReplacedOffsets, "1")
-		s.connect()
-		s.produce("t", "c")
-		s.expect(s.read("t"), "[0:a 1:b 2:c]")
-		s.expect(s.fetchOffset("g", "t"), "2")
-		s.expect(len(must(s.adm.ListTopics(s.t.Context(), "t"))["t"].Partitions), "1")
-
-		s.expect(s.do(replace).Topics[0].State, "restored") // It must not swap the two topics back.
-		s.expect(s.readCopy(replaced.ReplacedId.String(), 0), "[0:new]")
-	}, rareCheckpoints)
-}
-
-func TestReplacementReturnsATopicToAnEarlierState(t *testing.T) {
-	withSite(t, 1, func(s *site) {
-		s.CreateTopic("t", 1)
-		s.produce("t", "good")
-		before := s.checkpoint()
-		s.produce("t", "bad")
-		s.expectText(s.plan(change{Topics: []string{"t"}, Replace: true}).Blockers, "add --at")
-
-		s.configure("t", "backup.enable", "false")
-		s.expectText(s.plan(change{Topics: []string{"t"}, Replace: true, Checkpoint: before}).Blockers, "would lose its records")
-		s.configure("t", "backup.enable", "true")
-
-		replaced := s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: before}).Topics[0]
-		s.expect(s.read("t"), "[0:good]")
-		s.expect(s.readCopy(replaced.ReplacedId.String(), 0), "[0:good 1:bad]")
-
-		s.produce("t", "worse")
-		s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: before})
-		s.expect(s.read("t"), "[0:good]")
-	}, rareCheckpoints)
-}
-
-func TestReplacementDoesNotGuessAmongDeletedTopics(t *testing.T) {
-	withSite(t, 1, func(s *site) {
-		s.checkpoint()
-		deleteAndWrite := func(records string) {
-			s.deleteTopic("t")
-			s.CreateTopic("t", 1)
-			s.produce("t", records)
-		}
-		replace := change{Topics: []string{"t"}, Replace: true}
-		s.CreateTopic("t", 1)
-		s.produce("t", "a")
-		for range 2 { // The second undo is not ambiguous, because the topic that it restores has the records of the first.
-			deleteAndWrite("junk")
-			s.do(replace)
-			s.produce("t", "b")
-		}
-		s.expect(s.read("t"), "[0:a 1:b 2:b]")
-
-		deleteAndWrite("junk")
-		deleteAndWrite("junk")
-		blockers := s.plan(replace).Blockers
-		s.expectText(blockers, "several deleted topics")
-		s.expectText(blockers, "(3 offsets at")
-	}, rareCheckpoints)
-}
-
-func TestReplacementAndListingFollowTheACLs(t *testing.T) {
-	withSite(t, 1, func(s *site) {
-		s.checkpoint()
-		for _, name := range []string{"t", "secret"} {
-			s.CreateTopic(name, 1)
-			s.produce(name, "a")
-			s.deleteTopic(name)
-		}
-		s.CreateTopic("t", 1)
-		s.produce("t", "new")
-		id := s.plan(change{Topics: []string{"t"}}).Topics[0].SourceId.String()
-		allow := func(b *kadm.ACLBuilder, op kadm.ACLOperation) {
-			must(s.adm.CreateACLs(s.t.Context(), b.Allow("User:ANONYMOUS").AllowHosts("*").Operations(op).ResourcePatternType(kadm.ACLPatternLiteral)))
-		}
-		allow(kadm.NewACLs().Clusters(), kadm.OpAlter) // From here on, a resource with an ACL is closed to everything else.
-		allow(kadm.NewACLs().Topics("t"), kadm.OpRead)
-		must(s.adm.CreateACLs(s.t.Context(), kadm.NewACLs().Topics("secret").Allow("User:other").AllowHosts("*").Operations(kadm.OpRead).
-			ResourcePatternType(kadm.ACLPatternLiteral)))
-
-		s.expect(s.listDeleted(), "[t:1]")
-		for _, c := range []change{{Topics: []string{"t"}}, {Topics: []string{id}, NewName: "t"}} {
-			c.Replace = true
-			_, err := s.try(c)
-			s.expectText(err, "TOPIC_AUTHORIZATION_FAILED")
-		}
-		s.expectText(must(s.try(change{Topics: []string{id}, Replace: true})).Blockers, "by its ID, add --as t")
-		s.expect(s.read("t"), "[0:new]")
-	}, rareCheckpoints, jockotest.Authorizer(), jockotest.Config("allow.everyone.if.no.acl.found", "true"))
 }
 
 func TestPlanNamesTheApplicationsThatNeedTheOperator(t *testing.T) {

@@ -86,7 +86,11 @@ func checkFixture(t *testing.T, name string) {
 			t.Errorf("%d settings of the apply file would be applied again", due)
 		}
 	}
-	checkBackup(t, bucket, dir)
+	b = startBroker(t, dir, withBackup(bucket)) // It continues the fixture's online backup, or begins one if the fixture has none.
+	b.copyThroughBackup("payments", "payments-upgraded")
+	if strings.Contains(string(want), "topic "+hiddenTopic+" ") {
+		b.checkHidden()
+	}
 }
 
 const bucketSuffix = ".bucket.tgz"
@@ -96,12 +100,6 @@ func withBackup(dir string) jockotest.Option {
 }
 
 func formatURL(dir string) string { return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/") }
-
-// checkBackup restores from the fixture's online backup and continues it, or begins one if the fixture has none.
-func checkBackup(t *testing.T, bucket, dir string) {
-	b := startBroker(t, dir, withBackup(bucket))
-	b.copyThroughBackup("payments", "payments-upgraded")
-}
 
 // copyThroughBackup writes a checkpoint, restores a topic under another name, evicts the copy, and compares the committed records.
 func (b *broker) copyThroughBackup(topic, newName string) {
@@ -460,6 +458,7 @@ func writeFixture(t *testing.T, name string) {
 	b.fillSchemas()
 	b.fillMirror()
 	b.copyThroughBackup("payments", "payments-restored")
+	endOutage := b.fillHidden(bucket)
 	var contents string
 	b.eventually(func() (err error) {
 		if contents, err = b.describe(); err == nil && !strings.Contains(contents, "state=CompleteCommit") {
@@ -468,6 +467,7 @@ func writeFixture(t *testing.T, name string) {
 		return err
 	})
 	b.Stop()
+	endOutage()
 	declareSettings(t, dir)
 	must(t, os.WriteFile(name+".txt", []byte(contents), 0o644))
 	must(t, compress(dir, name+".tar.gz"))

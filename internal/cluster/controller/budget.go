@@ -116,6 +116,9 @@ func (b *diskBudget) sumReserved() {
 	}
 	b.reserved = make(map[metadata.BrokerID]float64)
 	for r, own := range b.img.Configs() {
+		if metadata.IsHiddenName(r.Name) { // A deleted topic gives way when the disk needs the space.
+			continue
+		}
 		if r.Type != metadata.TopicResource || !hasSizeLimits(own) || b.evicts(r.Name, own) {
 			continue
 		}

@@ -100,9 +100,8 @@ type Options struct {
 type Controller struct {
 	Options
 
-	// BeforeDeletion backs up the topics that a DeleteTopics request is about to delete. It is optional, and may return
-	// after its context has ended. It returns the topics whose backup may lack records, or have a transaction in part.
-	BeforeDeletion func(context.Context, []metadata.TopicID) (unsaved []metadata.TopicID)
+	// Backup is optional, and must be set before Run.
+	Backup Backup
 	// UncleanElections counts the unclean leader elections that this node has proposed.
 	UncleanElections atomic.Int64
 	// CrashElections counts those after a crash of all in-sync replicas instead, which lose nothing unless the machines

@@ -240,7 +240,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	if t.TopicId == (protocol.UUID{}) { // a mirror's topic, which does not come from a Client
 		id = newID()
 	}
-	records := []metadata.Record{&protocol.TopicRecord{Name: t.Name, TopicId: id}}
+	records := []metadata.Record{&protocol.TopicRecord{Name: t.Name, TopicId: id, IsAutomatic: t.IsAutomatic}}
 	for _, cr := range configs {
 		records = append(records, cr)
 	}

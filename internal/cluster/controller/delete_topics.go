@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"slices"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -42,90 +41,53 @@ func topicsToDelete(m *protocol.DeleteTopicsRequest) []protocol.DeleteTopicsRequ
 	return topics
 }
 
-// handleDeleteTopics lets the backup save the topics that the request will delete, and then deletes them. If the request times out during
-// that upload, the topics are still deleted afterwards, as Kafka's protocol allows. A client with a short timeout could otherwise never
-// delete a topic.
+// A Backup saves the last records of deleted topics (decision 0086).
+type Backup interface {
+	// DecideDeletion returns the record that hides a topic until the backup has it, or nil if the topic is not backed up. It runs on the
+	// controller's goroutine.
+	DecideDeletion(*metadata.Image, *metadata.Topic) *protocol.HiddenTopicRecord
+	// TryCheckpoint tries to write a checkpoint before ctx ends.
+	TryCheckpoint(context.Context)
+}
+
 func (c *Controller) handleDeleteTopics(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	if err := CheckRequestSize(request); err != nil { // the limits of the forwarding broker may differ
 		return nil, err
 	}
 	m := request.(*protocol.DeleteTopicsRequest)
-	var unsaved []metadata.TopicID
-	if topics := c.listDeletedTopics(m); c.BeforeDeletion != nil && len(topics) > 0 && ctx.Err() == nil {
-		waiting, cancel := withTimeoutMs(ctx, m.TimeoutMs)
-		defer cancel()
-		unsaved = c.BeforeDeletion(waiting, topics)
-		if ctx.Err() != nil {
-			c.deleteLate(ctx, m, topics, unsaved)
-			return nil, protocol.ErrRequestTimedOut
-		}
-	}
-	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
-		records, resp := c.decideDeleteTopics(img, m)
-		warnOfUnsaved(resp, unsaved)
-		return records, resp
-	})
+	c.saveBesidePreviousRelease(ctx, m)
+	return submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) { return c.decideDeleteTopics(img, m) })
 }
 
-func warnOfUnsaved(resp *protocol.DeleteTopicsResponse, unsaved []metadata.TopicID) {
-	isUnsaved := newTopicSet(unsaved)
-	for i := range resp.Responses {
-		if r := &resp.Responses[i]; isUnsaved[r.TopicId] && r.ErrorCode == 0 {
-			r.ErrorMessage = new(unsavedWarning)
-		}
-	}
-}
-
-func newTopicSet(topics []metadata.TopicID) map[metadata.TopicID]bool {
-	set := make(map[metadata.TopicID]bool, len(topics))
-	for _, id := range topics {
-		set[id] = true
-	}
-	return set
-}
-
-// unsavedWarning accompanies a successful deletion. Kafka's clients ignore the message of a success. It does not give the cause, which
-// may name the bucket, and which the controller has logged.
-const unsavedWarning = "The topic's last records or transactions could not be backed up: see the log of the active controller."
-
-// listDeletedTopics returns the topics that a request would delete now.
-func (c *Controller) listDeletedTopics(m *protocol.DeleteTopicsRequest) (topics []metadata.TopicID) {
-	records, _ := c.decideDeleteTopics(c.Log.Image(), m)
-	for _, r := range records {
-		topics = append(topics, r.(*protocol.RemoveTopicRecord).TopicId)
-	}
-	return topics
-}
-
-// deleteLate deletes the topics of a request whose caller has gone. The commit carries the request's ID, so that another attempt of
-// the request finds its receipt. It deletes only the given topics, because a client that has timed out may have sent a new request
-// meanwhile, and created new topics with the same names.
-func (c *Controller) deleteLate(ctx context.Context, m *protocol.DeleteTopicsRequest, topics, unsaved []metadata.TopicID) {
-	ctx, cancel := withTimeoutMs(context.WithoutCancel(ctx), defaultTimeoutMs)
-	defer cancel()
-	isMeant := newTopicSet(topics)
-	// The caller already has an error that leaves the outcome open.
-	_, _ = submitRequest(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
-		records, resp := c.decideDeleteTopics(img, m)
-		for i := range resp.Responses {
-			if r := &resp.Responses[i]; r.ErrorCode == 0 && !isMeant[r.TopicId] {
-				r.TopicId = protocol.UUID{}
-				r.ErrorCode, r.ErrorMessage = protocol.CodeAndText(protocol.ErrUnknownTopicOrPartition)
-			}
-		}
-		warnOfUnsaved(resp, unsaved)
-		return slices.DeleteFunc(records, func(r metadata.Record) bool { return !isMeant[r.(*protocol.RemoveTopicRecord).TopicId] }), resp
-	})
-}
-
-// decideDeleteTopics enforces this node's delete.topic.enable, because Kafka reads that key on the controller.
+// decideDeleteTopics enforces this node's delete.topic.enable, because Kafka reads that key on the controller. It only hides the topics
+// that are backed up.
 func (c *Controller) decideDeleteTopics(img *metadata.Image,
 	m *protocol.DeleteTopicsRequest,
 ) ([]metadata.Record, *protocol.DeleteTopicsResponse) {
 	if !config.DeleteTopicEnable.In(c.Broker(img)) {
 		return nil, rejectDeletions(topicsToDelete(m), protocol.ErrTopicDeletionDisabled)
 	}
-	return deleteTopics(img, m)
+	records, resp := deleteTopics(img.Visible(), m)
+	if c.Backup == nil {
+		return records, resp
+	}
+	canHide := CanHideRecords(img)
+	next := 0 // The records have the order of the successful results.
+	for i := range resp.Responses {
+		result := &resp.Responses[i]
+		if result.ErrorCode != 0 {
+			continue
+		}
+		switch hidden := c.Backup.DecideDeletion(img, img.TopicByID(result.TopicId)); {
+		case hidden == nil:
+		case canHide:
+			records[next] = hidden
+		default:
+			result.ErrorMessage = new(unsavedWarning)
+		}
+		next++
+	}
+	return records, resp
 }
 
 // deleteTopics processes a DeleteTopics request. A topic listed twice, even once by name and once by ID, is

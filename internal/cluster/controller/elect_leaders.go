@@ -83,7 +83,7 @@ func electLeaders(img *metadata.Image,
 		resp.ReplicaElectionResults = append(resp.ReplicaElectionResults, result)
 	}
 	if m.TopicPartitions == nil {
-		for t := range img.Topics() {
+		for t := range img.Visible().Topics() {
 			add(t.Name, partitionIndexes(t), true)
 		}
 		return records, resp

@@ -17,7 +17,7 @@ const (
 	baseLevel   = 5 // any record raises a lower level to this one
 	mirrorLevel = 6 // adds mirrors
 	bucketLevel = 8 // adds the online backup and tiered storage; level 7 was never released, and adds nothing
-	// journalLevel adds the journal of a log directory. It gates no record, but an older version would ignore the journal.
+	// journalLevel adds hidden topics and trims. It also adds the journal of a log directory, which an older version would ignore.
 	journalLevel = 9
 )
 
@@ -28,6 +28,12 @@ const oldestPeerLevel = bucketLevel
 // AllowsJournal reports whether the log directories may have journals. The metadata log of a node that has applied img then keeps
 // older versions from starting.
 func AllowsJournal(img *metadata.Image) bool { return img.Feature(JockoVersion) >= journalLevel }
+
+// CanHideRecords reports whether a HiddenTopicRecord or a TrimRecord may be committed, because no node runs an older version.
+func CanHideRecords(img *metadata.Image) bool {
+	update := &protocol.UpdateFeaturesRequestFeatureUpdateKey{Feature: JockoVersion, MaxVersionLevel: journalLevel}
+	return img.Feature(JockoVersion) >= journalLevel || unsupportedByBrokerReason(img, update) == ""
+}
 
 // unregisteredNode returns a node that replicates the metadata log but has not registered a broker.
 func unregisteredNode(img *metadata.Image) (id metadata.BrokerID, found bool) {
@@ -46,6 +52,8 @@ func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadat
 	switch current := img.Feature(JockoVersion); {
 	case img.ClusterID() == "": // newCluster sets the level
 		return records
+	case current < journalLevel && slices.ContainsFunc(records, needsJournalLevel):
+		level = journalLevel
 	case current < bucketLevel && slices.ContainsFunc(records, needsBucketLevel):
 		level = bucketLevel
 	case current < mirrorLevel && slices.ContainsFunc(records, needsMirrorLevel):
@@ -66,6 +74,15 @@ func needsMirrorLevel(r metadata.Record) bool {
 func needsBucketLevel(r metadata.Record) bool {
 	switch r.(type) {
 	case *protocol.BackupRecord, *protocol.ArchiveRecord, *protocol.RestoreRecord:
+		return true
+	}
+	return false
+}
+
+// needsJournalLevel reports whether a record may be committed only if CanHideRecords holds.
+func needsJournalLevel(r metadata.Record) bool {
+	switch r.(type) {
+	case *protocol.HiddenTopicRecord, *protocol.TrimRecord:
 		return true
 	}
 	return false

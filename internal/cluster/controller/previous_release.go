@@ -1,15 +1,17 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// This file keeps the balancer's operations, such as maintenance, available while some nodes still run 1.0.0.
+// This file keeps the balancer's operations, such as maintenance, and the undo of a deletion available while some nodes still run 1.0.0.
 
 // balanceOnPreviousRelease sends an operation to a controller of 1.0.0.
 func (c *Client) balanceOnPreviousRelease(ctx context.Context, op *balance.Operation, timeoutMs int32) (protocol.BalancerStatus, error) {
@@ -58,4 +60,25 @@ func (c *Controller) servePreviousOperation(ctx context.Context, request []byte,
 	}
 	encoded, err = json.Marshal(status)
 	return encoded, nil, err
+}
+
+// unsavedWarning accompanies the deletion of a backed-up topic that cannot be hidden. Kafka's clients ignore the message of a success.
+const unsavedWarning = "The backup may lack the topic's last records, because some nodes still run an earlier version of Jocko."
+
+// saveBesidePreviousRelease writes a checkpoint before a request that deletes a backed-up topic, if that topic cannot be hidden. It leaves
+// half of the request's time for the deletion.
+func (c *Controller) saveBesidePreviousRelease(ctx context.Context, m *protocol.DeleteTopicsRequest) {
+	img := c.Log.Image()
+	if c.Backup == nil || CanHideRecords(img) {
+		return
+	}
+	_, planned := c.decideDeleteTopics(img, m)
+	isUnsaved := func(r protocol.DeleteTopicsResponseDeletableTopicResult) bool {
+		return r.ErrorCode == 0 && r.ErrorMessage != nil
+	}
+	if slices.ContainsFunc(planned.Responses, isUnsaved) {
+		ctx, cancel := withTimeoutMs(ctx, cmp.Or(max(m.TimeoutMs, 0), defaultTimeoutMs)/2)
+		defer cancel()
+		c.Backup.TryCheckpoint(ctx)
+	}
 }

@@ -284,7 +284,7 @@ func ListPartitionReassignments(img *metadata.Image,
 		}
 	}
 	if m.Topics == nil {
-		for t := range img.Topics() {
+		for t := range img.Visible().Topics() {
 			add(t, partitionIndexes(t))
 		}
 		return resp

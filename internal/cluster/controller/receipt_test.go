@@ -32,51 +32,6 @@ func TestLateAttemptIsNotApplied(t *testing.T) {
 	})
 }
 
-// TestAbandonedDeletionLeavesReceipt ends an attempt while the backup saves its topics, as a reset connection does.
-func TestAbandonedDeletionLeavesReceipt(t *testing.T) {
-	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
-		broker := s.nodes[3]
-		active := s.nodes[broker.leaderID()].active
-		mustCreate := func(name string) {
-			if got := code(broker.client.CreateTopics(t.Context(), create(name, 1))); got != 0 {
-				t.Fatal(got)
-			}
-		}
-		mustCreate("a")
-		mustCreate("recreated")
-		id := randomID()
-		attempt, reset := context.WithCancel(rpc.WithRequestID(t.Context(), id))
-		defer reset()
-		active.BeforeDeletion = func(context.Context, []metadata.TopicID) []metadata.TopicID {
-			active.BeforeDeletion = nil
-			broker.client.DeleteTopics(t.Context(), &protocol.DeleteTopicsRequest{TopicNames: []string{"recreated"}, TimeoutMs: 1000})
-			mustCreate("recreated")
-			reset()
-			return nil
-		}
-		deletion := &protocol.DeleteTopicsRequest{TopicNames: []string{"a", "recreated"}}
-		if _, err := active.handleDeleteTopics(attempt, broker.id, deletion); !errors.Is(err, protocol.ErrRequestTimedOut) {
-			t.Fatalf("the first attempt: got %v, want REQUEST_TIMED_OUT", err)
-		}
-		if _, err := broker.Call(rpc.WithRequestID(t.Context(), id), broker.leaderID(), deletion); !errors.Is(err, errAlreadyApplied) {
-			t.Errorf("the second attempt: got %v, want %v", err, errAlreadyApplied)
-		}
-		time.Sleep(time.Second)
-		if img := broker.store.Image(); img.Topic("a") != nil || img.Topic("recreated") == nil {
-			t.Error("want the deletion of the topic that was meant, and not of its namesake")
-		}
-		receipt, _ := broker.store.Receipt(id)
-		response, err := decodeReceiptResponse(protocol.DeleteTopics, receipt.Response)
-		if err != nil {
-			t.Fatal(err)
-		}
-		results := response.(*protocol.DeleteTopicsResponse).Responses
-		if results[0].ErrorCode != 0 || results[1].ErrorCode != int16(protocol.ErrUnknownTopicOrPartition) {
-			t.Errorf("the receipt has %+v", results)
-		}
-	})
-}
-
 // TestConcurrentAttemptsAreAppliedOnce queues two attempts of one request, so that they would share a log entry.
 func TestConcurrentAttemptsAreAppliedOnce(t *testing.T) {
 	withThreeBrokers(t, func(t *testing.T, s *testCluster) {

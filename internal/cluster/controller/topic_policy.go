@@ -69,7 +69,7 @@ func (p *topicPolicy) countPartitions(pattern string, matches func(topic string)
 	total := p.totals[pattern]
 	if total == nil {
 		total = &partitionTotal{matches: matches}
-		for t := range p.img.Topics() {
+		for t := range p.img.Visible().Topics() {
 			if matches(t.Name) && !isExemptFromPolicy(t.Name) {
 				total.partitions += len(t.Partitions)
 			}

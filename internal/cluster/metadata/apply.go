@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,6 +25,7 @@ func (i *Image) Apply(records []Record) (*Image, *Delta, error) {
 		image: *i, touched: newTouched(), topics: make(map[TopicID]*Topic),
 		created: make(map[string]bool),
 	}
+	b.image.visible = nil
 	for _, r := range records {
 		if err := b.apply(r); err != nil {
 			return nil, nil, fmt.Errorf("metadata record %T: %w", r, err)
@@ -43,6 +45,7 @@ type builder struct {
 	ownsLoads bool               // image.loads has been copied and is mutable
 
 	ownsArchives TopicID // its entry of image.archives has been copied and is mutable
+	ownsTrims    TopicID // the same for image.trimsByTopic
 }
 
 func (b *builder) apply(r Record) error {
@@ -101,6 +104,10 @@ func (b *builder) apply(r Record) error {
 		return b.archive(r)
 	case *protocol.RestoreRecord:
 		return b.restore(r)
+	case *protocol.HiddenTopicRecord:
+		return b.hiddenTopic(r)
+	case *protocol.TrimRecord:
+		return b.trim(r)
 	case *protocol.ProducerIdsRecord:
 		b.image.nextProducerID = max(b.image.nextProducerID, r.NextProducerId)
 		return nil
@@ -120,15 +127,16 @@ func (b *builder) edit(id TopicID) (*Topic, error) {
 	if before == nil {
 		return nil, unknownTopicError(id)
 	}
-	t := &Topic{Name: before.Name, ID: id, Partitions: slices.Clone(before.Partitions)}
+	t := &Topic{Name: before.Name, ID: id, Partitions: slices.Clone(before.Partitions), IsAutomatic: before.IsAutomatic}
 	b.topics[id] = t
 	b.touched.topic(id, before)
 	return t, nil
 }
 
-func (b *builder) hasTopic(id TopicID) bool {
-	return b.topics[id] != nil || b.image.TopicByID(id) != nil
-}
+// findTopic returns the current state of a topic, or nil.
+func (b *builder) findTopic(id TopicID) *Topic { return cmp.Or(b.topics[id], b.image.TopicByID(id)) }
+
+func (b *builder) hasTopic(id TopicID) bool { return b.findTopic(id) != nil }
 
 func unknownTopicError(id TopicID) error { return fmt.Errorf("topic %v does not exist", id) }
 
@@ -148,7 +156,7 @@ func (b *builder) topic(r *protocol.TopicRecord) error {
 	if b.created[r.Name] || b.image.Topic(r.Name) != nil {
 		return fmt.Errorf("topic %s exists", r.Name)
 	}
-	b.topics[id] = &Topic{Name: r.Name, ID: id}
+	b.topics[id] = &Topic{Name: r.Name, ID: id, IsAutomatic: r.IsAutomatic}
 	b.created[r.Name] = true
 	b.touched.topic(id, nil)
 	return nil
@@ -160,25 +168,32 @@ func (b *builder) removeTopic(r *protocol.RemoveTopicRecord) error {
 		return err
 	}
 	delete(b.topics, t.ID)
-	delete(b.created, t.Name)
 	b.image.partitions -= len(t.Partitions)
 	for _, p := range t.Partitions {
 		b.load(p, -1)
 	}
-	b.image.topics = b.image.topics.Delete(t.Name)
 	b.image.byID = b.image.byID.Delete(t.ID)
 	b.image.topicIntents = b.image.topicIntents.Delete(t.ID)
 	b.image.mirroredTopics = b.image.mirroredTopics.Delete(t.ID)
 	b.image.archives = b.image.archives.Delete(t.ID)
 	b.image.restores = b.image.restores.Delete(t.ID)
-	if res := (Resource{TopicResource, t.Name}); b.image.Config(res) != nil {
+	b.image.hidden = b.image.hidden.Delete(t.ID)
+	b.image.trimsByTopic = b.image.trimsByTopic.Delete(t.ID)
+	b.releaseName(t.Name)
+	return nil
+}
+
+// releaseName frees the name of a topic, and deletes the configs of that name.
+func (b *builder) releaseName(topic string) {
+	delete(b.created, topic)
+	b.image.topics = b.image.topics.Delete(topic)
+	if res := (Resource{TopicResource, topic}); b.image.Config(res) != nil {
 		for name, value := range b.image.Config(res) {
 			b.image.configBytes -= estimateConfig(res, name, value)
 		}
 		b.image.configs = b.image.configs.Delete(resourceKey(res))
 		b.touched.configs[res] = true
 	}
-	return nil
 }
 
 func (b *builder) partition(r *protocol.PartitionRecord) error {

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Delta lists what changed between two images, for publishers. The values are in the images.
@@ -18,16 +20,25 @@ type Delta struct {
 	// ChangedPartitions holds the new or changed partitions of ChangedTopics, in their new state and in partition
 	// order.
 	ChangedPartitions map[TopicID][]*Partition
+	// RenamedTopics has the previous state of those ChangedTopics that were hidden or shown, and so have another name now.
+	RenamedTopics []*Topic
 
 	ChangedBrokers []BrokerID
 	ChangedConfigs []Resource
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
 	Mirrors        bool
-	MirroredTopics []TopicID // the topics whose MirroredTopicRecord changed
-	Restores       []TopicID // the topics whose RestoreRecord may have changed
+	MirroredTopics []TopicID              // the topics whose MirroredTopicRecord changed
+	Restores       []TopicID              // the topics whose RestoreRecord may have changed
+	Hidden         bool                   // a HiddenTopicRecord may have changed
+	Trims          []*protocol.TrimRecord // the new ones
 	SecurityDelta
 	removedCredentials map[string]bool // by credentialKey
+}
+
+// VanishedTopics returns the previous state of the topics that clients no longer see.
+func (d *Delta) VanishedTopics() []*Topic {
+	return slices.DeleteFunc(slices.Concat(d.DeletedTopics, d.RenamedTopics), (*Topic).IsHidden)
 }
 
 // RemovesCredential reports whether a SCRAM credential was deleted, even if it was then created again. A Diff cannot tell
@@ -40,7 +51,7 @@ func (d *Delta) RemovesCredential(user string, mechanism int8) bool {
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
 		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes && !d.Mirrors && len(d.MirroredTopics) == 0 &&
-		len(d.Restores) == 0 && d.SecurityDelta == SecurityDelta{}
+		len(d.Restores) == 0 && !d.Hidden && len(d.Trims) == 0 && d.SecurityDelta == SecurityDelta{}
 }
 
 // touched collects what an Apply changed.
@@ -55,6 +66,8 @@ type touched struct {
 	mirrors        bool
 	mirroredTopics []TopicID
 	restores       []TopicID
+	hidden         bool
+	trims          []*protocol.TrimRecord
 
 	removedCredentials map[string]bool
 }
@@ -83,7 +96,7 @@ func (t *touched) topic(id TopicID, before *Topic) {
 func (t *touched) delta(next *Image) *Delta {
 	d := &Delta{
 		Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security, removedCredentials: t.removedCredentials,
-		Mirrors: t.mirrors, MirroredTopics: t.mirroredTopics, Restores: t.restores,
+		Mirrors: t.mirrors, MirroredTopics: t.mirroredTopics, Restores: t.restores, Hidden: t.hidden, Trims: t.trims,
 	}
 	for id, before := range t.topics {
 		after := next.TopicByID(id)
@@ -91,12 +104,16 @@ func (t *touched) delta(next *Image) *Delta {
 		case after != nil:
 			d.ChangedTopics = append(d.ChangedTopics, after)
 			d.changedPartitions(before, after)
+			if before != nil && before.Name != after.Name {
+				d.RenamedTopics = append(d.RenamedTopics, before)
+			}
 		case before != nil:
 			d.DeletedTopics = append(d.DeletedTopics, before)
 		}
 	}
 	slices.SortFunc(d.ChangedTopics, compareTopics)
 	slices.SortFunc(d.DeletedTopics, compareTopics)
+	slices.SortFunc(d.RenamedTopics, compareTopics)
 	d.ChangedBrokers = slices.Sorted(maps.Keys(t.brokers))
 	d.ChangedConfigs = slices.SortedFunc(maps.Keys(t.configs), compareResources)
 	return d
@@ -143,6 +160,7 @@ func Diff(a, b *Image) *Delta {
 	diffConfigs(t, a, b)
 	diffMirrors(t, a, b)
 	diffRestores(t, a, b)
+	diffHidden(t, a, b)
 	t.security = diffSecurity(a, b)
 	for c := range a.SCRAMCredentials() {
 		if next := b.SCRAMCredential(c.Name, c.Mechanism); next == nil || !bytes.Equal(next.StoredKey, c.StoredKey) {

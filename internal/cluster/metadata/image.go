@@ -30,6 +30,9 @@ type Topic struct {
 	Name       string
 	ID         TopicID
 	Partitions []*Partition // indexed by partition ID
+	// IsAutomatic means that nobody has requested the topic: a client has only used its name. It is false for the topics that a version
+	// before 1.1.0 has created.
+	IsAutomatic bool
 }
 
 // Partition is the committed state of one partition.
@@ -190,6 +193,8 @@ type Image struct {
 	intents
 	mirrors
 	backups
+	hiddenTopics
+	trims
 }
 
 // Load counts the partitions assigned to a broker.
@@ -221,6 +226,8 @@ func Empty() *Image {
 		intents:       emptyIntents(),
 		mirrors:       emptyMirrors(),
 		backups:       emptyBackups(),
+		hiddenTopics:  emptyHiddenTopics(),
+		trims:         emptyTrims(),
 	}
 }
 
@@ -232,6 +239,10 @@ func (i *Image) Index() uint64 { return i.index }
 func (i *Image) at(index uint64) *Image {
 	c := *i
 	c.index = index
+	c.visible = nil
+	if c.hidden.Len() > 0 {
+		c.visible = c.Visible()
+	}
 	return &c
 }
 
@@ -262,20 +273,35 @@ func (i *Image) HasRunInGeneration(id BrokerID) bool {
 // Topic returns the named topic, or nil.
 func (i *Image) Topic(name string) *Topic {
 	t, _ := i.topics.Get(name)
-	return t
+	return i.show(t)
 }
 
 // TopicByID returns the topic with the given ID, or nil.
 func (i *Image) TopicByID(id TopicID) *Topic {
 	t, _ := i.byID.Get(id)
-	return t
+	return i.show(t)
 }
 
 // Topics yields the topics in name order.
-func (i *Image) Topics() iter.Seq[*Topic] { return values(i.topics) }
+func (i *Image) Topics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) {
+		for t := range values(i.topics) {
+			if i.show(t) != nil && !yield(t) {
+				return
+			}
+		}
+	}
+}
 
-// TopicCount and PartitionCount return the cluster-wide totals.
-func (i *Image) TopicCount() int     { return i.topics.Len() }
+// TopicCount returns the number of topics in the cluster.
+func (i *Image) TopicCount() int {
+	if i.omitsHidden {
+		return i.topics.Len() - i.hidden.Len()
+	}
+	return i.topics.Len()
+}
+
+// PartitionCount returns the number of partitions in the cluster.
 func (i *Image) PartitionCount() int { return i.partitions }
 
 // Broker returns the registered broker with the given ID, or nil.

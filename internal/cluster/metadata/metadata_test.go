@@ -97,7 +97,7 @@ func randomRecord(t *rapid.T, img *Image) Record {
 	for {
 		name, id := fmt.Sprintf("t%d", n), protocol.UUID{byte(n), byte(n >> 8), byte(n >> 16), 1}
 		if img.Topic(name) == nil && img.TopicByID(id) == nil {
-			return &protocol.TopicRecord{Name: name, TopicId: id}
+			return &protocol.TopicRecord{Name: name, TopicId: id, IsAutomatic: rapid.Bool().Draw(t, "automatic")}
 		}
 		n++
 	}

@@ -57,7 +57,8 @@ func (i *Image) IsBeingCopied(id TopicID) bool {
 	return i.MirroredTopic(id) != nil || i.IsRestoring(id)
 }
 
-// CheckNotBeingCopied returns the error for a client that tries to change a topic for which IsBeingCopied holds, and otherwise nil.
+// CheckNotBeingCopied returns the error for a client that tries to change a topic for which IsBeingCopied holds, or that is
+// hidden, and otherwise nil.
 // The error is UNKNOWN_TOPIC_OR_PARTITION during a restore, which clients retry, and POLICY_VIOLATION for a mirror, which no client
 // retries. jocko apply parses the first sentence of both messages.
 func (i *Image) CheckNotBeingCopied(topic string) error {
@@ -67,6 +68,9 @@ func (i *Image) CheckNotBeingCopied(topic string) error {
 	}
 	if i.IsRestoring(t.ID) {
 		return protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Topic %s is being restored: see `jocko backup status`.", topic))
+	}
+	if t.IsHidden() {
+		return protocol.ErrUnknownTopicOrPartition
 	}
 	if r := i.MirroredTopic(t.ID); r != nil {
 		return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(

@@ -15,7 +15,7 @@ func (i *Image) Records() iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		_ = i.yieldCluster(yield) && i.yieldNodes(yield) && i.yieldBrokers(yield) &&
 			i.yieldTopics(yield) && i.yieldConfigs(yield) && i.yieldSecurity(yield) && i.yieldIntents(yield) && i.yieldMirrors(yield) &&
-			i.yieldBackups(yield)
+			i.yieldBackups(yield) && i.yieldHidden(yield)
 	}
 }
 
@@ -98,7 +98,7 @@ func (b *Broker) Record() *protocol.RegisterBrokerRecord {
 
 func (i *Image) yieldTopics(yield func(Record) bool) bool {
 	for t := range i.Topics() {
-		if !yield(&protocol.TopicRecord{Name: t.Name, TopicId: t.ID}) {
+		if !yield(&protocol.TopicRecord{Name: t.Name, TopicId: t.ID, IsAutomatic: t.IsAutomatic}) {
 			return false
 		}
 		for _, p := range t.Partitions {

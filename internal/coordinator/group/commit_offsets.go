@@ -34,8 +34,8 @@ type CommitRequest struct {
 }
 
 // CommitOffsets commits offsets and returns one error per offset: OFFSET_METADATA_TOO_LARGE, a stale epoch for a
-// partition that the member has not owned since that epoch (KIP-1251), or UNKNOWN_TOPIC_OR_PARTITION for a transaction's
-// offset in a topic that is being deleted. The other offsets are committed.
+// partition that the member has not owned since that epoch (KIP-1251), or UNKNOWN_TOPIC_OR_PARTITION for an
+// offset in a topic that has just been deleted. The other offsets are committed.
 //
 // The second result rejects the whole request. It is GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
 // ILLEGAL_GENERATION, STALE_MEMBER_EPOCH, REBALANCE_IN_PROGRESS or UNSUPPORTED_VERSION if the sender may not commit, or
@@ -69,6 +69,7 @@ func (m *StateMachine) commitOffsets(a *coordinator.Response[[]error], client Cl
 	if r.RetentionMs >= 0 {
 		value.ExpireTimestamp, version = now+r.RetentionMs, 1 // the only version that has it
 	}
+	img := m.options.Store.Image()
 	maxLen := int(config.OffsetMetadataMaxBytes.In(m.options.Config()))
 	keys, values := make([]protocol.OffsetCommitKey, len(r.Offsets)),
 		make([]protocol.OffsetCommitValue, len(r.Offsets))
@@ -78,7 +79,7 @@ func (m *StateMachine) commitOffsets(a *coordinator.Response[[]error], client Cl
 		if errs[i] = o.check(check, maxLen); errs[i] != nil {
 			continue
 		}
-		if r.Txn != nil && m.isClosed(o.TopicID) {
+		if img.IsDeleted(o.TopicID) { // The backup may already have read the topic's last offsets.
 			errs[i] = protocol.ErrUnknownTopicOrPartition
 			continue
 		}

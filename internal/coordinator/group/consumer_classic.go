@@ -76,7 +76,7 @@ func (m *StateMachine) classicHeartbeat(g *consumerGroup, j join, id string) (*h
 	if err != nil {
 		return nil, protocol.ErrInconsistentGroupProtocol
 	}
-	img := m.options.Store.Image()
+	img := m.options.Store.Image().Visible()
 	none := ""
 	rq := &protocol.ConsumerGroupHeartbeatRequest{
 		GroupId: j.GroupId, MemberId: id, MemberEpoch: -1, InstanceId: j.GroupInstanceId,
@@ -208,7 +208,7 @@ func (m *StateMachine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequ
 		return protocol.ErrRebalanceInProgress
 	}
 	b, err := classicAssignment(mb.assigned.partitions(), mb.classicSubscription(),
-		m.options.Store.Image())
+		m.options.Store.Image().Visible())
 	if err != nil {
 		return fmt.Errorf("encode assignment of member %s in group %s: %w", mb.id, g.groupID, err)
 	}

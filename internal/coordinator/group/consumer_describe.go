@@ -44,7 +44,7 @@ func (g *consumerGroup) describe(m *StateMachine) protocol.ConsumerGroupDescribe
 	d := newDescribedGroup(g.groupID)
 	d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
 	d.AssignorName = g.preferredAssignor(g.votes, m.options.Config())
-	img := m.options.Store.Image()
+	img := m.options.Store.Image().Visible()
 	for _, id := range g.memberIDs() {
 		d.Members = append(d.Members, g.members[id].describe(g.target[id], img))
 	}

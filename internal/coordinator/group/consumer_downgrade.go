@@ -28,7 +28,7 @@ func (m *StateMachine) mayDowngrade(g *consumerGroup, leaving []*consumerMember,
 func (m *StateMachine) downgrade(g *consumerGroup, leaving []*consumerMember,
 	joining *consumerMember,
 ) (*classicGroup, []coordinator.Record, error) {
-	img := m.options.Store.Image()
+	img := m.options.Store.Image().Visible()
 	next := m.newClassicGroup(g.groupID)
 	next.typ, next.generation, next.status = consumerType, g.epoch, classicStable
 	targets := maps.Clone(g.target)

@@ -117,7 +117,7 @@ type heartbeat struct {
 func (m *StateMachine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartbeatRequest, regexErr error,
 	a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse],
 ) ([]coordinator.Record, error) {
-	h := &heartbeat{m: m, req: req, img: m.options.Store.Image(), canDescribe: cl.CanDescribe, regexErr: regexErr}
+	h := &heartbeat{m: m, req: req, img: m.options.Store.Image().Visible(), canDescribe: cl.CanDescribe, regexErr: regexErr}
 	if err := h.findGroup(); err != nil {
 		return nil, err
 	}

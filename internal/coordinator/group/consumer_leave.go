@@ -72,6 +72,6 @@ func (m *StateMachine) removeMembers(g *consumerGroup, members []*consumerMember
 			removedRegexes[expr] = nil
 		}
 	}
-	hash := m.topicHashes.hash(g.topicsWith(members, nil, removedRegexes), m.options.Store.Image())
+	hash := m.topicHashes.hash(g.topicsWith(members, nil, removedRegexes), m.options.Store.Image().Visible())
 	return g.removalRecords(members, append(records, consumerGroupRecord(g.groupID, g.epoch+1, hash))...)
 }

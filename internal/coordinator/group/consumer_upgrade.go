@@ -44,7 +44,7 @@ func (m *StateMachine) upgrade(g *classicGroup) (*consumerGroup, []coordinator.R
 	if err := m.checkUpgrade(g); err != nil {
 		return nil, nil, err
 	}
-	img := m.options.Store.Image()
+	img := m.options.Store.Image().Visible()
 	next := newConsumerGroup(g.name)
 	next.epoch, next.assignmentEpoch = g.generation, g.generation
 	for _, mb := range g.order {

@@ -45,6 +45,7 @@ type Options struct {
 	// startup the creation indexes are unknown, so it starts at the current image's index.
 	topicsVersion *atomic.Int64
 	deleted       *deletions
+	renamed       *deletions      // the previous names of the topics whose offsets have not been moved yet
 	resolutions   *sync.WaitGroup // goroutines that resolve regexes
 }
 
@@ -80,6 +81,7 @@ func New(o Options) *Coordinator {
 	o.topicsVersion = new(atomic.Int64)
 	o.topicsVersion.Store(int64(o.Store.Image().Index()))
 	o.deleted = &deletions{byShard: make(map[int32]deletedTopics)}
+	o.renamed = &deletions{byShard: make(map[int32]deletedTopics)}
 	c := &Coordinator{options: &o}
 	o.resolutions = &c.background
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
@@ -102,7 +104,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 
 // updateTopicsVersion advances topicsVersion if delta creates a topic or may change which topics a member can describe.
 func (c *Coordinator) updateTopicsVersion(prev, next *metadata.Image, delta *metadata.Delta) {
-	if delta.ACLs {
+	if delta.ACLs || len(delta.RenamedTopics) > 0 {
 		c.options.topicsVersion.Store(int64(next.Index()))
 	}
 	for _, t := range delta.ChangedTopics {

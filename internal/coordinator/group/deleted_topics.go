@@ -41,9 +41,7 @@ func (d *deletions) pending(shard int32) deletedTopics {
 func (d *deletions) remove(shard int32, topics deletedTopics) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.byShard[shard], func(id protocol.UUID, _ string) bool {
-		return topics[id] != ""
-	})
+	maps.DeleteFunc(d.byShard[shard], func(id protocol.UUID, name string) bool { return topics[id] == name })
 }
 
 // matches reports whether an offset was committed for one of the deleted topics.
@@ -64,14 +62,18 @@ func (d deletedTopics) matches(p protocol.TopicPartition, o *offset) bool {
 func (c *Coordinator) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	c.updateTopicsVersion(prev, next, delta)
 	c.Runtime.Apply(prev, next, delta)
-	if len(delta.DeletedTopics) == 0 {
+	c.sweepAll(c.options.deleted, delta.DeletedTopics, (*StateMachine).purgeDeletedTopics)
+	c.sweepAll(c.options.renamed, delta.RenamedTopics, (*StateMachine).moveOffsets)
+}
+
+// sweepAll adds topics to the pending ones of every shard, and has each shard start a sweep for them.
+func (c *Coordinator) sweepAll(pending *deletions, topics []*metadata.Topic, start func(*StateMachine) ([]coordinator.Record, error)) {
+	if len(topics) == 0 {
 		return
 	}
 	for _, sh := range c.Shards() {
-		c.options.deleted.add(sh.Index, delta.DeletedTopics)
-		sh.Submit(func() ([]coordinator.Record, error) {
-			return sh.StateMachine().(*StateMachine).purgeDeletedTopics()
-		})
+		pending.add(sh.Index, topics)
+		sh.Submit(func() ([]coordinator.Record, error) { return start(sh.StateMachine().(*StateMachine)) })
 	}
 }
 

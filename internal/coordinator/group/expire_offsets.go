@@ -58,7 +58,7 @@ func (m *StateMachine) expired(g group, p protocol.TopicPartition, o *offset, no
 	retention time.Duration,
 ) bool {
 	since, expires := g.expiry(o)
-	if !expires || g.subscribed(p.Topic) || m.offsets.hasPending(g.id(), p) || m.isMirrored(o) {
+	if !expires || g.subscribed(p.Topic) || m.offsets.hasPending(g.id(), p) || m.isMirrored(o) || m.options.Store.Image().IsDeleted(o.topicID) {
 		return false
 	}
 	if o.leaderEpoch == copiedEpoch { // the group may have been idle here for long, but not in the mirror's source

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -79,7 +80,10 @@ func (m *StateMachine) fetchOffset(g group, r *FetchRequest, p FetchPartition) F
 		return out
 	}
 	o, ok := m.offsets.byGroup[r.Group][key]
-	if g == nil || !ok || isStaleTopicID(o.topicID, p.TopicID) {
+	if !ok || isStaleTopicID(o.topicID, p.TopicID) {
+		o, ok = m.findUnmoved(r.Group, p)
+	}
+	if g == nil || !ok || isHidden(m.options.Store.Image(), key, &o) {
 		return out
 	}
 	out.Offset, out.LeaderEpoch, out.Metadata = o.offset, o.leaderEpoch, o.metadata
@@ -105,7 +109,7 @@ func (m *StateMachine) fetchAll(g group, r *FetchRequest) []FetchedOffset {
 		if t := image.Topic(p.Topic); t != nil {
 			id = t.ID
 		}
-		if isStaleTopicID(o.topicID, id) {
+		if isStaleTopicID(o.topicID, id) || isHidden(image, p, &o) || metadata.IsHiddenName(p.Topic) {
 			continue
 		}
 		out = append(out, m.fetchOffset(g, r, FetchPartition{Topic: p.Topic, Partition: p.Partition}))

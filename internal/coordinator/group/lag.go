@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
@@ -72,12 +71,15 @@ func (c *Coordinator) ListPositions(ctx context.Context) []Positions {
 }
 
 func (m *StateMachine) committed() []CommittedOffset {
+	img := m.options.Store.Image()
 	out := make([]CommittedOffset, 0, m.offsets.count)
 	for group, offsets := range m.offsets.byGroup {
 		g := m.groups[group]
 		knowsTopics := g != nil && g.state() == "Stable" && g.checkOffsetDelete() == nil
 		for p, o := range offsets {
-			out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset, knowsTopics && !g.subscribed(p.Topic)})
+			if !isHidden(img, p, &o) {
+				out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset, knowsTopics && !g.subscribed(p.Topic)})
+			}
 		}
 	}
 	return out
@@ -111,9 +113,7 @@ func (c *Coordinator) ListGroupOffsets(ctx context.Context, req *protocol.ListGr
 	for _, sh := range c.Shards() {
 		wg.Go(func() {
 			groups, err := coordinator.Read(ctx, sh, func() []Summary {
-				m := sh.StateMachine().(*StateMachine)
-				m.closeTopics(req.ClosedTopics, time.Duration(req.CloseMs)*time.Millisecond)
-				return m.summarize(req)
+				return sh.StateMachine().(*StateMachine).summarize(req)
 			})
 			if err != nil {
 				return
@@ -128,10 +128,14 @@ func (c *Coordinator) ListGroupOffsets(ctx context.Context, req *protocol.ListGr
 }
 
 func (m *StateMachine) summarize(req *protocol.ListGroupOffsetsRequest) []Summary {
+	img := m.options.Store.Image()
 	groups := make([]Summary, 0, len(m.groups))
 	for id, g := range m.groups {
-		summary := Summary{GroupId: id, Members: int32(g.memberCount()), PendingTopics: m.listPendingClosed(id)}
+		summary := Summary{GroupId: id, Members: int32(g.memberCount()), PendingTopics: m.listPendingDeleted(img, id)}
 		for p, o := range m.offsets.byGroup[id] {
+			if !req.IncludeDetails && isHidden(img, p, &o) {
+				continue
+			}
 			listed := protocol.ListGroupOffsetsResponseOffset{Topic: p.Topic, Partition: p.Partition, CommittedOffset: o.offset}
 			if req.IncludeDetails {
 				listed.Metadata = o.metadata

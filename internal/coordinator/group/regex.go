@@ -167,7 +167,7 @@ func (m *StateMachine) applyResolution(r *resolution) ([]coordinator.Record, err
 		next[e.expr] = res
 		records = append(records, regexRecord(g.groupID, e.expr, res))
 	}
-	hash := m.topicHashes.hash(g.topicsWith(nil, nil, next), m.options.Store.Image())
+	hash := m.topicHashes.hash(g.topicsWith(nil, nil, next), m.options.Store.Image().Visible())
 	if bump || hash != g.metadataHash {
 		records = append(records, consumerGroupRecord(g.groupID, g.epoch+1, hash))
 	}

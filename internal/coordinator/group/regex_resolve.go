@@ -54,7 +54,7 @@ func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.
 		}
 		defer pass.Leave()
 		r.version = m.options.topicsVersion.Load()
-		fits := r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image(), canDescribe))
+		fits := r.match(m.ctx, exprs, listDescribableTopics(m.options.Store.Image().Visible(), canDescribe))
 		m.sh.Submit(func() ([]coordinator.Record, error) {
 			if m.ctx.Err() != nil {
 				return nil, nil

@@ -77,7 +77,7 @@ func (g *shareGroup) tombstones() []coordinator.Record {
 // share sessions close or the locks expire.
 func (g *shareGroup) fence(m *StateMachine, member string) ([]coordinator.Record, error) {
 	leaving := g.members[member]
-	hash := m.topicHashes.hash(g.topicsWith(leaving.topics, nil), m.options.Store.Image())
+	hash := m.topicHashes.hash(g.topicsWith(leaving.topics, nil), m.options.Store.Image().Visible())
 	records := g.removalRecords([]*shareMember{leaving}, shareGroupRecord(g.groupID, g.epoch+1, hash))
 	return records, m.sh.Check(records)
 }
@@ -102,7 +102,7 @@ func (c *Coordinator) ShareGroupDescribe(ctx context.Context,
 				MemberId: id, RackId: orNil(mb.rack), MemberEpoch: mb.epoch, ClientId: mb.clientID,
 				ClientHost: mb.clientHost, SubscribedTopicNames: mb.topics,
 			}
-			for _, tp := range describeAssignment(mb.assigned, m.options.Store.Image()).TopicPartitions {
+			for _, tp := range describeAssignment(mb.assigned, m.options.Store.Image().Visible()).TopicPartitions {
 				out.Assignment.TopicPartitions = append(out.Assignment.TopicPartitions,
 					protocol.ShareGroupDescribeResponseTopicPartitions(tp))
 			}

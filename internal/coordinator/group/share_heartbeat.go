@@ -39,7 +39,7 @@ func (c *Coordinator) ShareGroupHeartbeat(ctx context.Context, cl Client,
 		if req.MemberEpoch == leaveEpoch {
 			return m.leaveShare(req, a)
 		}
-		h := shareHeartbeat{m: m, req: req, img: m.options.Store.Image()}
+		h := shareHeartbeat{m: m, req: req, img: m.options.Store.Image().Visible()}
 		if err := h.run(cl); err != nil {
 			return nil, err
 		}

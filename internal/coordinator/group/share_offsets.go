@@ -61,7 +61,7 @@ func (c shareChange) setOffsets(ctx context.Context, offsets []*ShareOffset, che
 			}
 		}
 		for t, indexes := range partitions {
-			s.partitions.beginInitialization(t, indexes)
+			s.partitions.beginInitialization(t.ID, s.image.KnownName(t), indexes)
 		}
 		return entries, nil
 	})

@@ -101,10 +101,10 @@ func (s sharePartitions) mayHaveState(topic protocol.UUID, partition int32) bool
 
 // beginInitialization records the intent to create state. It supersedes an unfinished deletion of the topic. A
 // partition that is being reset is both initializing and initialized.
-func (s sharePartitions) beginInitialization(t *metadata.Topic, partitions []int32) {
-	s.initializing.add(t.ID, partitions)
-	s.names[t.ID] = t.Name
-	delete(s.deleting, t.ID)
+func (s sharePartitions) beginInitialization(topic protocol.UUID, name string, partitions []int32) {
+	s.initializing.add(topic, partitions)
+	s.names[topic] = name
+	delete(s.deleting, topic)
 }
 
 // completeInitialization ignores a topic that was deleted in the meantime.

@@ -278,7 +278,7 @@ func (c shareChange) restoreLostState(ctx context.Context) error {
 func (c shareChange) initializeSubscribed(ctx context.Context) error {
 	entries, err := c.runStep(ctx, false, func(s *shareStep) (entries []share.Entry, _ error) {
 		for _, name := range s.group.topicsWith(nil, nil) {
-			t := s.image.Topic(name)
+			t := s.image.Visible().Topic(name)
 			if t == nil {
 				continue
 			}
@@ -287,7 +287,7 @@ func (c shareChange) initializeSubscribed(ctx context.Context) error {
 				startOffset = 0
 			}
 			missing := without(allPartitions(t), s.partitions.initialized[t.ID])
-			s.partitions.beginInitialization(t, missing)
+			s.partitions.beginInitialization(t.ID, t.Name, missing)
 			entries = s.appendEntries(entries, t.ID, missing, startOffset)
 		}
 		return entries, nil

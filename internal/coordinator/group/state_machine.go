@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -15,8 +14,6 @@ type StateMachine struct {
 	options *Options
 	groups  map[string]group
 	offsets offsets
-	// closedUntil has the topics that are about to be deleted, by ID. See closeTopics.
-	closedUntil map[protocol.UUID]time.Time
 	// lastEpochs holds the deleted share groups, by ID.
 	lastEpochs map[string]lastEpoch
 	loaded     bool // loading is done; further records come from its own operations
@@ -158,6 +155,7 @@ func (m *StateMachine) Loaded() {
 	if len(m.options.deleted.pending(m.sh.Index)) > 0 {
 		m.sh.After(purgeTimer, 0, m.purgeDeletedTopics)
 	}
+	m.resumeMoves()
 }
 
 // Unloaded implements coordinator.StateMachine.

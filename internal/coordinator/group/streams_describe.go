@@ -27,7 +27,7 @@ func (c *Coordinator) StreamsGroupDescribe(ctx context.Context,
 		if g.topology != nil {
 			l := g.configuredTopology
 			if l == nil { // no heartbeat since the group was loaded
-				l, _ = g.topology.configureTopics(partitionCounts(m.options.Store.Image()))
+				l, _ = g.topology.configureTopics(partitionCounts(m.options.Store.Image().Visible()))
 			}
 			d.Topology = g.topology.describe(l)
 		}

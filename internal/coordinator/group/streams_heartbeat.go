@@ -336,7 +336,7 @@ func (m *StateMachine) assignAfterInitialDelay(id string) ([]coordinator.Record,
 	if !ok || g.empty() || g.topology == nil {
 		return nil, nil
 	}
-	h := streamsHeartbeat{m: m, g: g, img: m.options.Store.Image(), config: m.options.groupConfig(id), topology: g.topology}
+	h := streamsHeartbeat{m: m, g: g, img: m.options.Store.Image().Visible(), config: m.options.groupConfig(id), topology: g.topology}
 	if err := h.configureTopics(); err != nil || h.hash != g.metadataHash {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func (c *Coordinator) StreamsGroupHeartbeat(ctx context.Context, cl Client,
 		if req.MemberEpoch < 0 {
 			return m.leaveStreams(req, a)
 		}
-		h.m, h.img = m, m.options.Store.Image()
+		h.m, h.img = m, m.options.Store.Image().Visible()
 		if err := h.run(); err != nil {
 			return nil, err
 		}

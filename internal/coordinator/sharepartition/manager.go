@@ -156,7 +156,7 @@ func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
 // this broker leads the partition. If the share partition is not loaded, it starts loading it, or, unless load is set,
 // fails with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
 func (m *Manager) openPartition(key share.Key, load bool) (*partition, error) {
-	log, err := m.options.Replicas.ByID(key.TopicID, key.Partition)
+	log, err := m.options.Replicas.VisibleByID(key.TopicID, key.Partition)
 	if err != nil {
 		return nil, err
 	}

@@ -61,6 +61,9 @@ func (m *StateMachine) addPartitions(id string, p Producer, partitions []Partiti
 	if err := t.check(p); err != nil {
 		return step[struct{}]{}, err
 	}
+	if err := t.checkNotReplaced(partitions...); err != nil && version >= 2 { // An earlier client learns of it from Verify.
+		return step[struct{}]{}, err
+	}
 	if t.state == Ongoing && t.hasPartitions(partitions) {
 		return step[struct{}]{}, nil
 	}
@@ -102,7 +105,7 @@ func (c *Coordinator) Verify(ctx context.Context, transactionalID string, p Prod
 		}
 		out := make([]error, len(partitions))
 		for i, part := range partitions {
-			if _, ok := t.partitions[part]; !ok {
+			if _, ok := t.partitions[part]; !ok || t.checkNotReplaced(part) != nil {
 				out[i] = protocol.ErrTransactionAbortable
 			}
 		}

@@ -29,8 +29,21 @@ func NewMarkerClient(store *metadata.Store, nodes rpc.Caller) *MarkerClient {
 // marker is committed or the partition was deleted. A changed or missing leader is an ordinary error; the caller's
 // retry looks it up again.
 func (c *MarkerClient) Write(ctx context.Context, m Markers) []error {
-	errs := make([]error, len(m.Partitions))
 	img := c.store.Image()
+	all, origins := addDeletedPartitions(img, m)
+	errs := c.write(ctx, img, all)
+	for i, err := range errs[len(m.Partitions):] {
+		if err != nil && !errors.Is(err, protocol.ErrInvalidProducerEpoch) { // That error means that the transaction has ended there.
+			errs[origins[i]] = err
+		}
+	}
+	return errs[:len(m.Partitions)]
+}
+
+// write is Write for exactly the given partitions.
+func (c *MarkerClient) write(ctx context.Context, img *metadata.Image, m Markers) []error {
+	errs := make([]error, len(m.Partitions))
+	m.TopicIDs = make(map[string]protocol.UUID)
 	byLeader := make(map[metadata.BrokerID][]int) // indexes into m.Partitions
 	for i, p := range m.Partitions {
 		leader, exists := leaderOf(img, p)
@@ -39,6 +52,7 @@ func (c *MarkerClient) Write(ctx context.Context, m Markers) []error {
 		case leader == metadata.NoLeader:
 			errs[i] = protocol.ErrLeaderNotAvailable
 		default:
+			m.TopicIDs[p.Topic] = img.Topic(p.Topic).ID
 			byLeader[leader] = append(byLeader[leader], i)
 		}
 	}
@@ -54,7 +68,8 @@ func (c *MarkerClient) Write(ctx context.Context, m Markers) []error {
 	img = c.store.Image()
 	for i, err := range errs {
 		if errors.Is(err, protocol.ErrUnknownTopicOrPartition) {
-			if _, exists := leaderOf(img, m.Partitions[i]); !exists {
+			p := m.Partitions[i]
+			if _, exists := leaderOf(img, p); !exists && !img.IsDeleted(m.TopicIDs[p.Topic]) {
 				errs[i] = nil // deleted while the request was in flight
 			}
 		}
@@ -120,7 +135,7 @@ func markersRequest(m *Markers, indexes []int) *protocol.WriteTxnMarkersRequest 
 			n = len(marker.Topics)
 			at[p.Topic] = n
 			marker.Topics = append(marker.Topics,
-				protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{Name: p.Topic})
+				protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{Name: p.Topic, TopicId: m.TopicIDs[p.Topic]})
 		}
 		marker.Topics[n].PartitionIndexes = append(marker.Topics[n].PartitionIndexes, p.Index)
 		if epoch, found := m.LeaderEpochs[p]; found {

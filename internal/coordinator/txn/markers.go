@@ -19,6 +19,10 @@ type Markers struct {
 	// the transaction's records (KIP-1228).
 	TransactionVersion int16
 	Partitions         []Partition
+	// StartMs is when the transaction began, in Unix ms. Requests do not have it.
+	StartMs int64
+	// TopicIDs has the ID that each topic must have. MarkerClient sets it, because a name can pass to another topic at any time.
+	TopicIDs map[string]protocol.UUID
 
 	// The remaining fields fence a delayed request before transaction version 2, where the producer epoch does not.
 	// MarkerClient sets them in each request. A leader remembers the last Sequence of a producer only in memory, so the
@@ -39,7 +43,7 @@ func (m *StateMachine) sendMarkers(id string) {
 	}
 	markers := Markers{
 		Producer: t.producer, CoordinatorEpoch: m.sh.Epoch, Commit: t.state == PrepareCommit,
-		TransactionVersion: t.version, Partitions: slices.DeleteFunc(t.sortedPartitions(), Partition.isTxnLog),
+		TransactionVersion: t.version, Partitions: slices.DeleteFunc(t.sortedPartitions(), Partition.isTxnLog), StartMs: t.startMs,
 	}
 	previous := m.previous
 	m.background(func() {

@@ -79,6 +79,7 @@ func (m *StateMachine) onStateChange(t *transaction, before State) {
 		m.armTimeout(t)
 	case t.state != Ongoing && before == Ongoing:
 		m.sh.Cancel(timeoutKey(t.id))
+		t.replacedTopics = nil
 	}
 	if !t.state.preparing() {
 		t.wakeWaiters()

@@ -78,6 +78,8 @@ type transaction struct {
 
 	// done is closed when the markers are written. It is nil if there are no waiters.
 	done chan struct{}
+	// replacedTopics has the names of the topics that a restore has replaced since the open transaction wrote to them.
+	replacedTopics []string
 }
 
 // hasPartitions reports whether all partitions are part of the transaction.

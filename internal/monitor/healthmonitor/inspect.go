@@ -84,7 +84,9 @@ func (m *Monitor) inspect() []health.Fault {
 		in.faults = append(in.faults, health.Fault{Kind: health.OutOfDescriptors, Subject: subject})
 	}
 	m.Replicas.All(func(p *replica.Partition) bool {
-		in.inspectReplica(p)
+		if !p.IsHidden() {
+			in.inspectReplica(p)
+		}
 		return true
 	})
 	in.inspectCoordinators()

@@ -183,7 +183,7 @@ func (m *Monitor) checkForPeer(ctx context.Context, relay bool) (*health.Report,
 
 // assess assesses the cluster as this broker sees it, with the given additional faults.
 func (m *Monitor) assess(ctx context.Context, known ...health.Fault) (*health.Report, error) {
-	img := m.Store.Image()
+	img := m.Store.Image().Visible() // The status of the backup reports what keeps a hidden topic waiting.
 	faults, err := m.pollBrokers(ctx, img)
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ const clusterCallTimeout = 3 * time.Second
 // DescribeCluster returns the brokers with their addresses on a listener, and all partitions and groups (decision 0065).
 // It sends one request to each coordinator and one to each leader. What they do not return in time is marked as unknown.
 func (m *Meter) DescribeCluster(ctx context.Context, listener string) *metrics.Cluster {
-	img := m.Store.Image()
+	img := m.Store.Image().Visible()
 	c := new(metrics.Cluster)
 	for b := range img.DataBrokers() {
 		if b.Fenced {
@@ -92,7 +92,11 @@ func RequestGroups(ctx context.Context, img *metadata.Image, nodes rpc.Caller, r
 func (m *Meter) handleListGroupOffsets(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
 	listing, cancel := context.WithTimeout(ctx, clusterCallTimeout/2)
 	defer cancel()
-	resp := m.Groups.ListGroupOffsets(listing, request.(*protocol.ListGroupOffsetsRequest))
+	req := request.(*protocol.ListGroupOffsetsRequest)
+	if err := m.Store.WaitApplied(listing, uint64(req.MetadataOffset)); err != nil {
+		return nil, protocol.ErrRequestTimedOut
+	}
+	resp := m.Groups.ListGroupOffsets(listing, req)
 	m.addStartOffsets(ctx, resp)
 	return resp, nil
 }

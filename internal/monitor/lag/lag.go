@@ -66,7 +66,7 @@ func (m *Meter) Register(h rpc.Handlers) {
 func (m *Meter) Measure(ctx context.Context, withAges bool) metrics.Lags {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	img := m.Store.Image()
+	img := m.Store.Image().Visible()
 	result, shared := m.listCommitted(ctx, img)
 	m.readShareState(ctx, shared, coordinatorTimeout)
 	// A share group's lag excludes the records after its start offset whose delivery is complete (KIP-1226).

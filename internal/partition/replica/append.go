@@ -90,9 +90,6 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if err := p.CheckNotBeingCopied(); err != nil {
 		return Appended{}, err
 	}
-	if err := p.checkNotClosedLocked(v.Bytes); err != nil {
-		return Appended{}, err
-	}
 	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}

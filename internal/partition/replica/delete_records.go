@@ -37,6 +37,22 @@ func (p *Partition) deleteRecords(offset record.Offset, respectsPin bool) (recor
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	offset, err := p.resolveDeletionLocked(offset)
+	if err != nil {
+		return -1, err
+	}
+	if respectsPin && p.Pin().IsActive() {
+		return -1, ErrPinned
+	}
+	if err := p.advanceStartLocked(offset); err != nil {
+		return -1, err
+	}
+	p.markWatchesLocked()
+	return offset, nil
+}
+
+// resolveDeletionLocked returns the offset below which a DeleteRecords request deletes, or the error of that request.
+func (p *Partition) resolveDeletionLocked(offset record.Offset) (record.Offset, error) {
 	if _, err := p.leaderLocked(-1); err != nil {
 		return -1, err
 	}
@@ -50,13 +66,6 @@ func (p *Partition) deleteRecords(offset record.Offset, respectsPin bool) (recor
 	if offset < 0 || offset > hw {
 		return -1, protocol.ErrOffsetOutOfRange
 	}
-	if respectsPin && p.Pin().IsActive() {
-		return -1, ErrPinned
-	}
-	if err := p.advanceStartLocked(offset); err != nil {
-		return -1, err
-	}
-	p.markWatchesLocked()
 	return offset, nil
 }
 
@@ -121,7 +130,7 @@ func (p *Partition) lowWatermark() (record.Offset, error) {
 		return -1, err
 	}
 	if chain := p.tier(); chain != nil { // no later leader shows a lower start
-		return record.Offset(chain.Start), p.followTierStart(p.log)
+		return max(record.Offset(chain.Start), p.trimmedStart()), p.followTierStart(p.log)
 	}
 	low := p.log.Start()
 	img := p.replicas.store.Image()
@@ -129,6 +138,9 @@ func (p *Partition) lowWatermark() (record.Offset, error) {
 		if b := img.Broker(id); id != p.state.Leader && b != nil && !b.Fenced {
 			low = min(low, l.LogStart(id))
 		}
+	}
+	if trimmed := p.trimmedStart(); trimmed > 0 { // Every later leader has the trim too.
+		low = max(low, trimmed)
 	}
 	return low, nil
 }

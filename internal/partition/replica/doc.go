@@ -17,7 +17,7 @@
 //	leader   <-> follower          new leader epoch
 //	leader    -> leader            new leader epoch on the same broker
 //	leader, follower -> failed     the log or its disk failed
-//	any       -> deleted           the topic was deleted or the replica reassigned (final)
+//	any       -> deleted           the topic was deleted or renamed, or the replica reassigned (final)
 //	any       -> stopped           the broker is shutting down (final)
 //
 // All states other than leader and follower are reasons of the offline role. A role holds the state of a single

@@ -55,7 +55,7 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 	if err != nil {
 		return Appended{}, err
 	}
-	if err := p.CheckNotBeingCopied(); err != nil {
+	if err := p.CheckNotBeingCopied(); err != nil && !(p.IsDeleted() && b.IsControl()) { // A transaction can outlast its topic.
 		return Appended{}, err
 	}
 	a, err := p.log.AppendLeader(b, l.Epoch, commitlog.AppendOptions{

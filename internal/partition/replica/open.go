@@ -56,6 +56,9 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 	p.applyMetadataLocked(t.partition)
 	p.mu.Unlock()
 	r.trimLeaderCompaction(p)
+	if t.partition.Leader == r.store.Self() && p.trimmedStart() > 0 {
+		_, _ = p.DeleteReleased(t.partition.LeaderEpoch) // The next round of the backup tries again.
+	}
 	r.releaseQuarantined(p, t.partition)
 	return dir, false
 }
@@ -98,11 +101,17 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 	p.setRoleLocked(p.state.Epoch, newOffline(reason))
 	log := p.log
 	p.mu.Unlock()
-	if e == endStop {
+	if e == endRename && log != nil && !p.IsHidden() {
+		_ = r.hideLog(log) // The partitions that need either name try again, and report the error.
+	}
+	if e == endStop || e == endRename {
 		return
 	}
 	if log == nil { // it was never opened
 		if log = r.dirs.Get(p.tp()); log == nil || log.TopicID() != p.TopicID {
+			log = r.findRenamedLog(p)
+		}
+		if log == nil {
 			return
 		}
 		defer r.endPartition(p, e) // another log directory may hold a second copy
@@ -128,7 +137,12 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *commitlog.Log,
 	nextDir protocol.UUID, retry bool,
 ) {
-	if log := r.findLog(p, t.partition); log != nil {
+	log, err := r.findLog(p, t.partition)
+	if err != nil {
+		r.markOffline(p, uncreated, "failed to rename partition directory", err)
+		return nil, dir, false
+	}
+	if log != nil {
 		r.prepareRecoveredLog(p, log, t)
 		if r.isAssignedDirAbsent(t.partition) {
 			p.displacedEnd.Store(int64(log.End()))
@@ -149,7 +163,7 @@ func (r *Replicas) openLog(p *Partition, t *target, dir protocol.UUID) (log *com
 	if candidate, ok := leastLoadedDir(r.dirLoads(), t.tried); ok && !r.isDirUsable(dir) && candidate.ID != dir {
 		return nil, candidate.ID, true
 	}
-	log, err := r.dirs.CreateIn(dir, p.tp(), p.TopicID, t.config.log)
+	log, err = r.dirs.CreateIn(dir, p.tp(), p.TopicID, t.config.log)
 	if err == nil {
 		log.SetOwner(logOwner(p))
 		return log, dir, false
@@ -260,27 +274,40 @@ func (r *Replicas) isDirUsable(dir protocol.UUID) bool {
 	})
 }
 
-// findLog returns the partition's log, or nil. It quarantines directories of other topics with the same name, and
-// copies of the log outside the assigned log directory.
-func (r *Replicas) findLog(p *Partition, mp *metadata.Partition) *commitlog.Log {
+// findLog returns the partition's log, or nil. It quarantines directories of unknown topics with the same name, and copies of the log
+// outside the assigned log directory. It fails if it cannot rename the log of this topic or of a hidden namesake.
+func (r *Replicas) findLog(p *Partition, mp *metadata.Partition) (*commitlog.Log, error) {
 	for {
-		log := r.dirs.Get(p.tp())
-		if log == nil {
-			return nil
-		}
-		if log.TopicID() == p.TopicID {
-			kept, err := r.dirs.ResolveDuplicates(p.tp(), r.assignedDir(mp))
-			if err != nil {
-				r.logger.Error("failed to quarantine duplicate partition log",
-					"topic", p.Topic, "partition", p.Index, "error", err)
+		var err error
+		switch log := r.dirs.Get(p.tp()); {
+		case log == nil:
+			renamed := r.findRenamedLog(p)
+			if renamed == nil { // The partition of a namesake may have just renamed it.
+				return r.dirs.Get(p.tp()), nil
 			}
-			return kept
+			err = r.renameLog(renamed, p.Topic)
+		case log.TopicID() == p.TopicID:
+			return r.resolveDuplicates(p.tp(), mp), nil
+		case log.TopicID() == (metadata.TopicID{}): // see restoreTopicID
+			return log, nil
+		case r.store.Image().Hidden(log.TopicID()) != nil && !p.IsHidden():
+			err = r.hideLog(log)
+		default:
+			r.removeOrphanLog(log)
 		}
-		if log.TopicID() == (metadata.TopicID{}) { // see restoreTopicID
-			return log
+		if err != nil {
+			return nil, err
 		}
-		r.removeOrphanLog(log)
 	}
+}
+
+// resolveDuplicates returns the log of a partition, after it has quarantined the copies outside the assigned log directory.
+func (r *Replicas) resolveDuplicates(tp commitlog.TP, mp *metadata.Partition) *commitlog.Log {
+	kept, err := r.dirs.ResolveDuplicates(tp, r.assignedDir(mp))
+	if err != nil {
+		r.logger.Error("failed to quarantine duplicate partition log", "topic", tp.Topic, "partition", tp.Partition, "error", err)
+	}
+	return kept
 }
 
 // removeOrphanLog removes a log that belongs to no existing topic. It deletes the log if the topic is known to be
@@ -352,7 +379,7 @@ func (r *Replicas) logVanished(p *Partition, mp *metadata.Partition) bool {
 	if id == p.TopicID || id == (metadata.TopicID{}) {
 		return false
 	}
-	return r.dirs.HadRecords(p.tp(), p.TopicID) || len(mp.Replicas) > 1 && log.End() > 0 && !r.deleted[id]
+	return r.dirs.HadRecords(p.tp(), p.TopicID) || len(mp.Replicas) > 1 && log.End() > 0 && !r.deleted[id] && r.store.Image().Hidden(id) == nil
 }
 
 // retainMissingLogs makes the log directories remember only those missing logs that a replica still lacks.

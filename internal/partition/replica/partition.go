@@ -189,7 +189,7 @@ func (p *Partition) leaderLog(current record.LeaderEpoch) (*commitlog.Log, error
 func (p *Partition) lastStableLocked() record.Offset {
 	hw := p.log.HighWatermark()
 	if first, open := p.log.FirstUnstable(); open && first < hw {
-		return first
+		return min(max(first, p.trimmedStart()), hw)
 	}
 	return hw
 }
@@ -209,7 +209,7 @@ func logOwner(p *Partition) commitlog.Owner {
 func (p *Partition) limitCleaner() commitlog.CleanerLimits {
 	c := p.config.Load()
 	isCatchingUp := p.IsUploading.Load() || hasCatchingUpReplica(p)
-	return commitlog.CleanerLimits{Below: p.compactionLimit(), KeepsTombstones: isCatchingUp || c.isRestoring, RestoredMs: c.restoredMs}
+	return commitlog.CleanerLimits{Below: p.compactionLimit(), KeepsTombstones: isCatchingUp || c.isRestoring || c.isDeleted, RestoredMs: c.restoredMs}
 }
 
 // onFlush is called by the log after a flush, with no lock held. In durable mode a flush lets a leader advance the

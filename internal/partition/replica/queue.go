@@ -31,9 +31,11 @@ type queue struct {
 	mu       sync.Mutex
 	pools    map[protocol.UUID]*workerPool // by log dir
 	removing map[commitlog.TP]*Partition   // per name, the newest partition whose log is still being removed
-	pending  int                           // unfinished jobs
-	idle     chan struct{}                 // closed when pending falls to 0; nil: no goroutine waits
-	closed   bool                          // only targets that end a partition are accepted
+	// successors has the partitions that need the name or the log of each such partition, and wait until it has ended.
+	successors map[*Partition][]*Partition
+	pending    int           // unfinished jobs
+	idle       chan struct{} // closed when pending falls to 0; nil: no goroutine waits
+	closed     bool          // only targets that end a partition are accepted
 }
 
 // workerPool holds the work of one log directory.
@@ -61,6 +63,7 @@ type removalAction int8
 const (
 	endNone       removalAction = iota // the replica keeps running
 	endStop                            // the log stays in place
+	endRename                          // the log passes to a partition with the topic's new name
 	endDelete                          // the log is deleted
 	endRetire                          // the log is quarantined and passed to Options.OnRetire
 	endQuarantine                      // the log is quarantined for operators to inspect
@@ -68,12 +71,12 @@ const (
 
 // job is a partition's place in the queue. Guarded by queue.mu.
 type job struct {
-	dir       protocol.UUID // the log directory whose workers run the job
-	pending   *target       // newest target that has not started, or nil
-	last      *target       // newest target
-	active    bool          // queued, running, or blocked behind a partition of the same name
-	placed    bool          // counted in workerPool.placed
-	successor *Partition    // partition of the same name, blocked until this log is removed
+	dir     protocol.UUID // the log directory whose workers run the job
+	pending *target       // newest target that has not started, or nil
+	last    *target       // newest target
+	active  bool          // queued, running, or blocked behind a partition of the same name
+	placed  bool          // counted in workerPool.placed
+	awaited int8          // how many lists of queue.successors have the partition
 	// opened is closed and set to nil when the first target is reached. createdAt is when that target was queued.
 	opened    chan struct{}
 	createdAt time.Time
@@ -82,12 +85,12 @@ type job struct {
 func newQueue(reconcile func(*Partition, *target, protocol.UUID) (protocol.UUID, bool)) *queue {
 	return &queue{
 		reconcile: reconcile, pools: make(map[protocol.UUID]*workerPool),
-		removing: make(map[commitlog.TP]*Partition),
+		removing: make(map[commitlog.TP]*Partition), successors: make(map[*Partition][]*Partition),
 	}
 }
 
 // add queues a new partition whose log is in dir or, if placed is set, will be created there. It runs after any
-// partition of the same name that is being removed.
+// partition that is being removed, and that has the same name or the same log.
 func (q *queue) add(p *Partition, t *target, dir protocol.UUID, placed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -102,11 +105,17 @@ func (q *queue) add(p *Partition, t *target, dir protocol.UUID, placed bool) {
 	if placed {
 		q.placeLocked(p, dir)
 	}
-	if old := q.removing[p.tp()]; old != nil {
-		old.job.successor = p
-		return
+	if len(q.removing) > 0 {
+		for _, old := range []*Partition{q.removing[p.tp()], q.removing[p.otherTP()]} {
+			if old != nil {
+				q.successors[old] = append(q.successors[old], p)
+				p.job.awaited++
+			}
+		}
 	}
-	q.enqueueLocked(p)
+	if p.job.awaited == 0 {
+		q.enqueueLocked(p)
+	}
 }
 
 // push queues a newer target.
@@ -260,15 +269,17 @@ func (q *queue) markOpenedLocked(p *Partition) {
 	}
 }
 
-// releaseSuccessorLocked lets the next partition of the same name start.
+// releaseSuccessorLocked lets the partitions start that have waited only for p.
 func (q *queue) releaseSuccessorLocked(p *Partition) {
 	if q.removing[p.tp()] == p {
 		delete(q.removing, p.tp())
 	}
-	if next := p.job.successor; next != nil {
-		p.job.successor = nil
-		q.enqueueLocked(next)
+	for _, next := range q.successors[p] {
+		if next.job.awaited--; next.job.awaited == 0 {
+			q.enqueueLocked(next)
+		}
 	}
+	delete(q.successors, p)
 }
 
 // awaitOpen blocks until the partition reaches its first target or timeout has passed since that target was queued.

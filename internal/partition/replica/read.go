@@ -66,7 +66,7 @@ type ReadResult struct {
 // A follower's high watermark trails the leader's, so committed records may become readable there slightly later.
 // OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
 func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error) {
-	if c := p.config.Load(); c.isRestoring {
+	if c := p.config.Load(); c.isRestoring || c.isDeleted {
 		return ReadResult{}, c.copyErr
 	}
 	if err := p.lockForRead(); err != nil {
@@ -103,7 +103,7 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	if p.isEvicted(log, r.Offset) {
 		return p.readRemote(res, log, r)
 	}
-	if r.LastFetchedEpoch >= 0 {
+	if r.LastFetchedEpoch >= 0 && r.Offset >= p.trimmedStart() {
 		epoch, endOffset := log.EpochEnd(r.LastFetchedEpoch)
 		if endOffset < 0 {
 			return ReadResult{}, protocol.ErrOffsetOutOfRange
@@ -213,7 +213,7 @@ func (p *Partition) EstimateOffset(timestamp int64, current record.LeaderEpoch, 
 }
 
 func (p *Partition) listOffset(timestamp int64, current record.LeaderEpoch, readCommitted, estimatesEvicted bool) (OffsetAt, error) {
-	if c := p.config.Load(); c.isRestoring {
+	if c := p.config.Load(); c.isRestoring || c.isDeleted {
 		return OffsetAt{}, c.copyErr
 	}
 	if err := p.lockForRead(); err != nil {
@@ -256,18 +256,19 @@ func (v visibleRange) find(log *commitlog.Log, timestamp int64) (OffsetAt, error
 	case protocol.LatestTimestamp:
 		return v.latest()
 	case protocol.EarliestTimestamp, protocol.EarliestLocalTimestamp:
-		start := log.Start()
+		start := max(log.Start(), v.start)
 		return OffsetAt{Found: true, Offset: start, Timestamp: -1, Epoch: log.EpochFor(start)}, nil
 	case protocol.MaxTimestamp:
-		return v.ifVisible(log.MaxTimestamp())
+		return v.ifVisible(log.MaxTimestampFrom(v.start))
 	case protocol.LatestTieredTimestamp, protocol.EarliestPendingUploadTimestamp:
 		return OffsetAt{}, nil
 	}
-	return v.ifVisible(log.OffsetForTimestamp(timestamp))
+	return v.ifVisible(log.OffsetForTimestampFrom(timestamp, v.start))
 }
 
 // visibleRange is the part of a log that a client may see.
 type visibleRange struct {
+	start record.Offset // a trim hides the records below it
 	end   record.Offset // the high watermark, or the last stable offset
 	epoch record.LeaderEpoch
 	// highWatermarkLags reports that the high watermark is still below the leader epoch start offset.

@@ -52,6 +52,7 @@ type Replicas struct {
 // topic holds a topic's partitions by index. It is immutable and replaced on change.
 type topic struct {
 	name       string
+	isHidden   bool
 	id         metadata.TopicID
 	traffic    *metrics.Topic
 	config     *topicConfig
@@ -222,22 +223,21 @@ func (r *Replicas) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	for _, t := range delta.DeletedTopics {
 		r.remove(t, delta.FromSnapshot)
 	}
+	renamed := make(map[metadata.TopicID][]*Partition)
+	for _, t := range delta.RenamedTopics {
+		renamed[t.ID] = r.endRenamed(t)
+	}
 	for _, t := range delta.ChangedTopics {
-		r.update(next, t, dirMissing)
+		r.update(next, t, dirMissing, renamed[t.ID])
 	}
 	r.configure(next, delta, dirMissing)
+	r.applyTrims(delta.Trims)
 }
 
 // remove ends the partitions of a topic that was deleted or is absent from a snapshot. In the latter case the logs
 // are quarantined: if the snapshot is outdated or corrupt, they are the only copy.
 func (r *Replicas) remove(mt *metadata.Topic, absentFromSnapshot bool) {
-	r.mu.Lock()
-	t := r.byID[mt.ID]
-	delete(r.byID, mt.ID)
-	if t != nil && r.byName[t.name] == t {
-		delete(r.byName, t.name)
-	}
-	r.mu.Unlock()
+	t := r.forget(mt.ID)
 	if t == nil {
 		return
 	}
@@ -254,6 +254,18 @@ func (r *Replicas) remove(mt *metadata.Topic, absentFromSnapshot bool) {
 	r.metrics.ReleaseTopic(t.traffic)
 }
 
+// forget removes a topic from the lookups, and returns it, or nil.
+func (r *Replicas) forget(id metadata.TopicID) *topic {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t := r.byID[id]
+	delete(r.byID, id)
+	if t != nil && r.byName[t.name] == t {
+		delete(r.byName, t.name)
+	}
+	return t
+}
+
 // end permanently stops a partition. The log is closed asynchronously, but fetch sessions, which cache the partition,
 // are notified now, so that they agree with ByName and ByID.
 func (r *Replicas) end(p *Partition, action removalAction) {
@@ -262,8 +274,9 @@ func (r *Replicas) end(p *Partition, action removalAction) {
 	r.queue.push(p, &target{end: action})
 }
 
-// update creates new partitions, ends those no longer assigned to this broker, and queues the changes to the others.
-func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bool) {
+// update creates new partitions, ends those no longer assigned to this broker, and queues the changes to the others. If the
+// topic has a new name, predecessors has the partitions with the old one.
+func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bool, predecessors []*Partition) {
 	t := r.cloneTopic(img, mt)
 	loads := r.dirLoads() // read once, before workers start on this topic's logs
 	for i, mp := range mt.Partitions {
@@ -272,7 +285,8 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 		desired := &target{partition: mp, config: t.config, dirMissing: dirMissing}
 		switch {
 		case p == nil && assigned:
-			t.partitions[i] = r.add(t, desired, loads)
+			inheritsRecords := i < len(predecessors) && predecessors[i] != nil && predecessors[i].mayHaveRecords()
+			t.partitions[i] = r.add(t, desired, loads, inheritsRecords)
 		case p != nil && !assigned:
 			t.partitions[i] = nil
 			r.end(p, r.chooseRemoval())
@@ -302,7 +316,7 @@ func (r *Replicas) cloneTopic(img *metadata.Image, mt *metadata.Topic) *topic {
 	old := r.byID[mt.ID]
 	r.mu.RUnlock()
 	t := &topic{
-		name: mt.Name, id: mt.ID, partitions: make([]*Partition, len(mt.Partitions)),
+		name: mt.Name, isHidden: mt.IsHidden(), id: mt.ID, partitions: make([]*Partition, len(mt.Partitions)),
 		metadataPartitions: make([]*metadata.Partition, len(mt.Partitions)),
 	}
 	if old == nil {
@@ -325,13 +339,13 @@ func (r *Replicas) put(t *topic) {
 }
 
 // add creates a partition and queues it to be opened. It counts a new log in loads.
-func (r *Replicas) add(t *topic, desired *target, loads []commitlog.DirStatus) *Partition {
+func (r *Replicas) add(t *topic, desired *target, loads []commitlog.DirStatus, inheritsRecords bool) *Partition {
 	p := &Partition{
 		Topic: t.name, TopicID: t.id, Index: desired.partition.ID, Traffic: t.traffic, replicas: r,
 		state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch},
 		role:  newOffline(opening),
 	}
-	p.hadLog = r.starting.Load() && r.logVanished(p, desired.partition)
+	p.hadLog = inheritsRecords || r.starting.Load() && r.logVanished(p, desired.partition)
 	p.config.Store(t.config)
 	dir, placed := r.chooseLogDir(p.tp(), desired.partition, loads)
 	for i := range loads {

@@ -79,7 +79,8 @@ func (p *Partition) Remote() *remotelog.Partition {
 	}
 }
 
-// Start returns the log start offset that clients see, which includes tiered storage, or 0 if there is no log. It does not block.
+// Start returns the log start offset that clients see, which includes tiered storage, or 0 if there is no log. It does not block
+// unless a trim hides records.
 func (p *Partition) Start() record.Offset {
 	local, _ := p.Bounds()
 	return p.visibleStart(local)
@@ -87,6 +88,11 @@ func (p *Partition) Start() record.Offset {
 
 // visibleStart returns the log start offset that clients see, given the start of the local log.
 func (p *Partition) visibleStart(local record.Offset) record.Offset {
+	return max(p.keptStart(local), p.trimmedStart())
+}
+
+// keptStart is like visibleStart, but includes the records that a trim hides.
+func (p *Partition) keptStart(local record.Offset) record.Offset {
 	if chain := p.tier(); chain != nil {
 		return record.Offset(chain.Start)
 	}
@@ -108,7 +114,7 @@ func (p *Partition) describeTier() (_ commitlog.Tier, isTiered bool) {
 	}
 	tier := commitlog.Tier{Start: record.Offset(chain.Start), EvictBelow: record.Offset(chain.StableEnd)}
 	c := p.config.Load()
-	isMirrored := c.copyErr != nil && !c.isRestoring
+	isMirrored := c.copyErr != nil && !c.isRestoring && !c.isDeleted
 	switch {
 	case c.tier.keepsLocal, c.tier.WantsDiscard: // Nothing may be evicted.
 		tier.EvictBelow = tier.Start
@@ -151,7 +157,8 @@ func (p *Partition) limitEviction(start record.Offset) record.Offset {
 	}
 	isOpening := p.applied.Load() == nil || p.Log() == nil
 	if isOpening { // FindLackingInTier does not see the log yet.
-		return min(start, p.Start())
+		local, _ := p.Bounds()
+		return min(start, p.keptStart(local))
 	}
 	if lacking := p.FindLackingInTier(); !lacking.IsEmpty() {
 		return min(start, record.Offset(lacking.First))
@@ -292,6 +299,7 @@ func (p *Partition) findOffset(log *commitlog.Log, v visibleRange, timestamp int
 		return v.latest()
 	}
 	for {
+		v.start = p.trimmedStart()
 		if err := p.followTierStart(log); err != nil {
 			return OffsetAt{}, err
 		}
@@ -310,6 +318,7 @@ func (p *Partition) findOffset(log *commitlog.Log, v visibleRange, timestamp int
 			continue
 		}
 
+		remote.Chain.Start = max(remote.Chain.Start, int64(v.start))
 		if tiered, err := p.findInTier(log, remote, localStart, timestamp, local, v.estimatesEvicted); tiered.Found || err != nil {
 			return tiered, err
 		}

@@ -25,7 +25,9 @@ type topicConfig struct {
 	copyErr     error
 	isPromoting bool
 	isRestoring bool // copyErr also rejects consumers
+	isDeleted   bool // see metadata.Image.IsDeleted; copyErr also rejects consumers
 	tier        TierConfig
+	knownName   string // see metadata.Image.KnownName
 	// restoredMs is when a restore from the backup was completed, in Unix ms, or 0 if the topic was not restored.
 	restoredMs int64
 }
@@ -33,6 +35,12 @@ type topicConfig struct {
 func (r *Replicas) newTopicConfig(img *metadata.Image, name string) *topicConfig {
 	l := r.topicLookup(img, name).Enforced()
 	c := &topicConfig{log: logConfig(l)}
+	if t := img.Topic(name); t != nil {
+		c.knownName, c.isDeleted = img.KnownName(t), img.IsDeleted(t.ID)
+	}
+	if c.isDeleted { // The backup must get the topic as it was at its deletion.
+		c.log.RetentionBytes, c.log.RetentionAge = commitlog.Unlimited, commitlog.Unlimited
+	}
 	c.rules = record.Rules{
 		TimestampType: record.CreateTime,
 		BeforeMax:     timestampBound(config.MessageTimestampBeforeMaxMs.In(l)),

@@ -13,7 +13,7 @@ func TestLoad(t *testing.T) {
 			keys++
 		}
 	}
-	if keys != 108 {
-		t.Errorf("%d APIs, want the 79 keys of the broker listener, 28 for inter-node RPC, and Admin", keys)
+	if keys != 109 {
+		t.Errorf("%d APIs, want the 79 keys of the broker listener, 29 for inter-node RPC, and Admin", keys)
 	}
 }

@@ -50,8 +50,8 @@ type Checkpoint struct {
 	TopicDefaults map[string]string `json:"topic_defaults"`
 	// Excluded names the topics that exist but are not in Topics, because they have backup.enable=false or are being restored.
 	Excluded []string `json:"excluded"`
-	// Spared has the IDs of the excluded topics that are tiered. Their objects may be the only copy of their records, so the
-	// collector must not treat these topics as deleted.
+	// Spared has the IDs of the omitted topics whose objects the collector must keep: those that are tiered, and the deleted ones that have
+	// no final checkpoint yet.
 	Spared []TopicID `json:"spared,omitempty"`
 	// Removed has the topics that only earlier checkpoints have, oldest first. With this list, a restore finds a deleted topic
 	// without reading every checkpoint.
@@ -98,6 +98,8 @@ type Topic struct {
 	Inexact string `json:"inexact,omitempty"`
 	// WasReplaced is set in the final checkpoint of a topic that a restore has deleted, in order to take its name.
 	WasReplaced bool `json:"replaced,omitempty"`
+	// TrimmedOffsets counts the offsets that the topic has here, although clients had already trimmed them.
+	TrimmedOffsets int64 `json:"trimmed,omitempty"`
 	// RestoredFrom is the ID of the topic that a restore has copied into this one, or the zero value.
 	RestoredFrom TopicID `json:"restored_from,omitzero"`
 }

@@ -30,6 +30,9 @@ type Name struct {
 	Nonce int64
 	// IsInexact is set in an ordinary checkpoint that has a topic with Topic.Inexact.
 	IsInexact bool
+	// IsUntrimmed is set in an ordinary checkpoint that has records which clients had already trimmed. The next checkpoint is from the same
+	// moment, and lacks those records.
+	IsUntrimmed bool
 	// Final is the zero value in an ordinary checkpoint. A final checkpoint has only one topic, as it was just before its deletion.
 	Final FinalTopic
 }
@@ -62,6 +65,9 @@ func (n Name) Key() string {
 	case n.IsInexact:
 		kind = "-inexact"
 	}
+	if n.IsUntrimmed {
+		kind = "-untrimmed" + kind
+	}
 	return fmt.Sprintf("checkpoints/%s/%012d-%s-%d-%016x%s.json.gz", n.Backup, n.Number, n.Time.Format(timeLayout), n.ClockMs, n.Nonce, kind)
 }
 
@@ -74,6 +80,7 @@ func ParseName(key string) (n Name, ok bool) {
 	_, _ = fmt.Sscanf(keySeparators.Replace(key), "checkpoints %s %d %s %d %x", &n.Backup, &n.Number, &at, &n.ClockMs, &n.Nonce)
 	n.Time, _ = time.Parse(timeLayout, at)
 	n.IsInexact = strings.Contains(key, "-inexact.")
+	n.IsUntrimmed = strings.Contains(key, "-untrimmed")
 	if _, final, isFinal := strings.Cut(key, "-final-"); isFinal {
 		id, hash, _ := strings.Cut(final, "-")
 		decoded, _ := hex.DecodeString(id)

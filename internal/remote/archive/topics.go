@@ -89,7 +89,8 @@ func (s Source) Matches(nameOrID string) bool {
 	return s.topic.ID.String() == nameOrID || s.topic.NameHash == xxh3.HashString(nameOrID)
 }
 
-// FinalClosedTime is for how long a topic accepts no records after the time of its final checkpoint, even if its deletion fails.
+// FinalClosedTime is for how long a topic is known to have accepted no records after the time of its final checkpoint. Version 1.0.0 wrote
+// that checkpoint before the deletion, which could still fail.
 const FinalClosedTime = 15 * time.Second
 
 // ListSources returns the source of each topic that checkpoint c, an earlier checkpoint or one of b.Finals has, newest first.
@@ -173,4 +174,24 @@ func (b *Backup) prefetch(ctx context.Context, sources []Source) {
 	for i, n := range names {
 		b.cache[n.Key()] = read[i]
 	}
+}
+
+// FindUntrimmed returns the checkpoint that has the records which were trimmed from a topic next to the given version: after an ordinary
+// checkpoint, or before a final one. A checkpoint that cannot be read does not count.
+func (b *Backup) FindUntrimmed(ctx context.Context, v TopicVersion) (_ TopicVersion, isFound bool) {
+	selected := v.Checkpoint.Name
+	var candidates []Name
+	if i := slices.IndexFunc(b.Checkpoints, func(n Name) bool { return n.Number > selected.Number }); i >= 0 && b.Checkpoints[i].IsUntrimmed {
+		candidates = append(candidates, b.Checkpoints[i])
+	}
+	if selected.IsFinal() {
+		candidates = slices.DeleteFunc(slices.Clone(b.Finals), func(n Name) bool { return n.Final != selected.Final || !n.Time.Before(selected.Time) })
+	}
+	for _, n := range candidates {
+		found, err := b.readSource(ctx, Source{NewFinalTopic(v.Topic.ID.UUID, v.Topic.Name), n})
+		if err == nil && found.Topic != nil && found.Topic.TrimmedOffsets > 0 {
+			return found, true
+		}
+	}
+	return TopicVersion{}, false
 }

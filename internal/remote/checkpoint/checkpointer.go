@@ -26,6 +26,10 @@ type Checkpointer struct {
 	opts      *Options
 	collector *collector
 	prober    prober
+	// recordsHidden wakes runFinalRounds.
+	recordsHidden timing.Signal
+	// hasRestoreEnded makes the next round begin at once.
+	hasRestoreEnded atomic.Bool
 	// waitingOperators counts the `jocko backup checkpoint` commands that wait for a round. While there is one, rounds are not
 	// deferred, and wait only briefly for uploads.
 	waitingOperators atomic.Int32
@@ -40,7 +44,7 @@ type Checkpointer struct {
 	// holding is held by the round for which the commits wait.
 	holding *semaphore.Weighted
 
-	// lifetime ends when the context of Run does. It bounds a final round, which outlasts its request.
+	// lifetime ends when the context of Run does. It bounds a probe, which outlasts its request.
 	lifetime    context.Context
 	endLifetime context.CancelFunc
 	// completedAt is when this node last learned of a complete checkpoint, or nil. Unlike the checkpoint's own time, it does not
@@ -52,14 +56,17 @@ type Checkpointer struct {
 func New(o Options) *Checkpointer {
 	c := &Checkpointer{
 		opts: &o, collector: &collector{opts: &o, due: timing.NewSignal()},
-		lock: semaphore.NewWeighted(1), holding: semaphore.NewWeighted(1),
+		lock: semaphore.NewWeighted(1), holding: semaphore.NewWeighted(1), recordsHidden: timing.NewSignal(),
 	}
 	c.lifetime, c.endLifetime = context.WithCancel(context.Background())
 	return c
 }
 
 // Apply implements metadata.Publisher.
-func (c *Checkpointer) Apply(prev, next *metadata.Image, _ *metadata.Delta) {
+func (c *Checkpointer) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
+	if needsFinalRound(prev, next, delta) {
+		c.recordsHidden.Notify()
+	}
 	before, after := prev.Backup(), next.Backup()
 	hasNewCheckpoint := before != nil && after != nil && after.TimeMs != before.TimeMs
 	if hasNewCheckpoint && after.Problem == "" {
@@ -67,10 +74,11 @@ func (c *Checkpointer) Apply(prev, next *metadata.Image, _ *metadata.Delta) {
 	}
 }
 
-// Run writes checkpoints and collects garbage until ctx ends and the running requests have returned. It does nothing on a node without
-// a URL.
+// Run writes checkpoints and collects garbage until ctx ends and the running requests have returned. A node without a URL only removes the
+// deleted topics that may not wait any longer.
 func (c *Checkpointer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
+	wg.Go(func() { c.runFinalRounds(ctx) })
 	if c.opts.Buckets.URL() != "" {
 		wg.Go(func() { c.runSchedule(ctx) })
 		wg.Go(func() { c.collector.run(ctx) })
@@ -80,10 +88,8 @@ func (c *Checkpointer) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// IsIncluded reports whether checkpoints have a topic.
-func (c *Checkpointer) IsIncluded(img *metadata.Image, t *metadata.Topic) bool {
-	return c.opts.isIncluded(img, t)
-}
+// NoteRestore requests a checkpoint, so that the backup soon has the topics that were just restored. It does not block.
+func (c *Checkpointer) NoteRestore() { c.hasRestoreEnded.Store(true) }
 
 // A scheduledRound is what the checkpointer remembers of the last round that it began by itself, as opposed to an operator's round.
 type scheduledRound struct {
@@ -103,6 +109,7 @@ const (
 	roundAfterFailedCommand roundReason = "the round that an operator requested has failed"
 	roundAfterConfigChange  roundReason = "backup.interval.ms or backup.retention.ms has changed"
 	roundAfterCollection    roundReason = "a collection has found a change in the bucket's objects"
+	roundAfterRestore       roundReason = "a restore has ended"
 	roundAfterInterval      roundReason = "the interval has passed"
 )
 
@@ -148,6 +155,8 @@ func (c *Checkpointer) decideNextRound(last scheduledRound) (wait time.Duration,
 		return 0, roundOfNewController
 	case c.collector.needsRound.Load() && lastErr == nil: // After a failed round, the backoff still applies.
 		return 0, roundAfterCollection
+	case c.hasRestoreEnded.Load() && lastErr == nil:
+		return 0, roundAfterRestore
 	case last.needsRetry:
 		return min(last.retryDelay, c.opts.interval()) - time.Since(last.beganAt), roundRetry
 	case lastErr != nil: // The last scheduled round succeeded, so this error is from an operator's round.
@@ -166,6 +175,7 @@ func (c *Checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 	defer c.lock.Release(1)
 
 	c.collector.needsRound.Store(false)
+	c.hasRestoreEnded.Store(false)
 	r := c.newRound()
 	c.current.Store(r)
 	defer c.current.Store(nil)

@@ -52,5 +52,6 @@ func (c *Checkpointer) checkpointNow(ctx context.Context) (*protocol.CheckpointB
 	}
 	return &protocol.CheckpointBackupResponse{
 		BackupId: r.backup.Id, Checkpoint: r.backup.WrittenNumber, TimeMs: r.backup.TimeMs, Blockers: r.listProblems(),
+		UntrimmedCheckpoint: r.untrimmedNumber, TrimmedTopics: r.trimmedTopics,
 	}, nil
 }

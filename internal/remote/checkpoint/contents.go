@@ -34,7 +34,7 @@ func (r *round) addTopics() {
 	previous := r.previous.TopicsByID()
 	for _, t := range r.listTopics(img) {
 		saved := &archive.Topic{
-			Name: t.Name, ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
+			Name: img.KnownName(t), ID: archive.TopicID{UUID: t.ID}, ReplicationFactor: t.Partitions[0].EstablishedReplicas(),
 			Configs: withoutSecrets(config.Topics, img.Config(remotemeta.TopicResource(t.Name))),
 			Groups:  offsets[t.ID], ShareGroups: shareOffsets[t.ID],
 		}
@@ -62,6 +62,7 @@ func (r *round) addPartitions(saved *archive.Topic, t *metadata.Topic, earlier *
 	for _, id := range remotemeta.ListPartitions(t) {
 		p, lacksStart, problem := r.choosePosition(id)
 		p.TimeMs = r.checkpoint.CutMs
+		r.isSaved[id] = problem == ""
 		if problem != "" {
 			isLate = true
 			r.lateProblems.Add(remotemeta.PartitionName(t.Name, id.Partition), problem)
@@ -109,6 +110,8 @@ func (r *round) choosePosition(id partitionID) (p archive.Partition, lacksStart 
 		problem = "the topic was deleted during the checkpoint"
 	case !result.isComplete:
 		problem = cmp.Or(result.problem, "the upload is still in progress, and a later checkpoint will have the rest")
+	default: // The chain of a tiered partition follows a deletion only some time later.
+		p.Chain = p.Chain.Trim(min(at.Start, p.Chain.End))
 	}
 	return p, lacksStart, problem
 }
@@ -132,10 +135,12 @@ func (r *round) addOmitted() {
 		if metadata.IsInternal(t.Name) || r.opts.isIncluded(r.cut.img, t) {
 			continue
 		}
-		c.Excluded = append(c.Excluded, t.Name)
+		if !t.IsHidden() {
+			c.Excluded = append(c.Excluded, t.Name)
+		}
 		// This check uses the newest image, because the topic may have become tiered between the cut and excludeOmitted. If it becomes
 		// tiered later still, its chain gets a number above the checkpoint's MetadataIndex, which also protects the objects.
-		if r.opts.Store.Image().HasTier(t.ID) {
+		if r.opts.Store.Image().HasTier(t.ID) || r.cut.img.IsDeleted(t.ID) {
 			c.Spared = append(c.Spared, archive.TopicID{UUID: t.ID})
 		}
 	}

@@ -83,7 +83,7 @@ func (r *round) takeCut(ctx context.Context, patience time.Duration) (*cut, erro
 		if err != nil {
 			return nil, err
 		}
-		isOutOfTime := time.Since(began) > patience
+		isOutOfTime := time.Since(began) >= patience
 		if c.wasInterrupted && (!c.hasFault() || isOutOfTime) {
 			holds++
 			if c, err = r.readHeldCut(ctx); err != nil {
@@ -136,9 +136,10 @@ func (r *round) readCut(ctx context.Context, hold time.Duration) (*cut, error) {
 	c.checkLeaders()
 	c.checkGroups()
 	c.checkShareGroups()
-	c.checkHold(held, released)
-	if r.deletion != nil {
+	if r.isFinal() {
 		c.checkTransactionsHaveEnded()
+	} else {
+		c.checkHold(held, released)
 	}
 	return c, nil
 }
@@ -180,20 +181,12 @@ func (c *cut) survey(ctx context.Context) {
 			}
 		}
 	}
-	template := protocol.ReadPositionsRequest{PinningRound: c.round.id}
-	if c.round.deletion != nil {
-		template.CloseMs = c.round.deletion.closeMs()
-	}
-	c.readPositions(ctx, c.byLeader, template)
+	c.readPositions(ctx, c.byLeader, protocol.ReadPositionsRequest{PinningRound: c.round.id})
 }
 
-// readGroups reads the offsets of all groups. In a final round, it also closes the topics to the offsets of further transactions.
+// readGroups reads the offsets of all groups. A coordinator that has applied a topic's deletion accepts no further offset in that topic.
 func (c *cut) readGroups(ctx context.Context) {
-	req := protocol.ListGroupOffsetsRequest{IncludeDetails: true, IncludeShareState: true}
-	if d := c.round.deletion; d != nil {
-		req.ClosedTopics = slices.Collect(maps.Keys(d.topics))
-		req.CloseMs = d.closeMs()
-	}
+	req := protocol.ListGroupOffsetsRequest{IncludeDetails: true, IncludeShareState: true, MetadataOffset: int64(c.before.Index())}
 	c.groups, _ = lag.RequestGroups(ctx, c.before, c, req)
 }
 
@@ -235,14 +228,14 @@ func (c *cut) readPositions(ctx context.Context, byLeader map[metadata.BrokerID]
 	wg.Wait()
 }
 
-// addReadingLocked stores a leader's response for a partition. A second reading keeps the start and the content that the survey has found.
+// addReadingLocked stores a leader's response for a partition. A second reading keeps the starts and the content that the survey has found.
 func (c *cut) addReadingLocked(leader metadata.BrokerID, id partitionID, next reading) {
 	if next.Problem != "" {
 		c.problems[id] = fmt.Sprintf("broker %d: %s", leader, next.Problem)
 		return
 	}
 	if surveyed, isSurveyed := c.readings[id]; isSurveyed {
-		next.Start, next.Content = surveyed.Start, surveyed.Content
+		next.Start, next.TrimmedTo, next.Content = surveyed.Start, surveyed.TrimmedTo, surveyed.Content
 	}
 	c.readings[id] = next
 }
@@ -262,6 +255,9 @@ func listLeaders(img *metadata.Image, topic string) []metadata.BrokerID {
 // callCoordinators sends a request to all transaction coordinators, concurrently. It returns the shards that have responded in the leader
 // epoch of c.before, by partition.
 func (c *cut) callCoordinators(ctx context.Context, req *protocol.HoldCommitsRequest) map[int32]protocol.HoldCommitsResponseShard {
+	if c.round.isFinal() { // No transaction can begin in a deleted topic, so the round only waits until the open ones have ended.
+		return nil
+	}
 	shards := make(map[int32]protocol.HoldCommitsResponseShard)
 	var wg sync.WaitGroup
 	for _, leader := range listLeaders(c.before, txn.Topic) {
@@ -339,8 +335,8 @@ func (c *cut) checkHold(held, released map[int32]protocol.HoldCommitsResponseSha
 }
 
 // checkTransactionsHaveEnded adds a flaw for each topic of a final round in which a transaction has records or offsets. A restore would
-// abort that transaction, although it can still commit in the topics that remain. The closed topics admit no new transaction, so a later
-// attempt usually finds none.
+// abort that transaction, although it can still commit in the topics that remain. A deleted topic admits no new transaction, and still
+// receives markers, so a later round finds none.
 func (c *cut) checkTransactionsHaveEnded() {
 	var open []metadata.TopicID
 	for id, at := range c.readings {

@@ -76,8 +76,12 @@ func (r *round) listOffsets() groupOffsets {
 	offsets := r.inheritOffsets(func(t *archive.Topic) map[string][]archive.Offset { return t.Groups })
 	for _, g := range r.cut.listGroups() {
 		for _, o := range g.Offsets {
-			if t := r.cut.img.Topic(o.Topic); t != nil && o.CommittedOffset >= 0 {
-				offsets.add(cmp.Or(o.TopicId, t.ID), g.GroupId, archive.Offset{Partition: o.Partition, Offset: o.CommittedOffset, Metadata: []byte(o.Metadata)})
+			id := o.TopicId // The name may be outdated, because the topic has just been hidden or shown.
+			if t := r.cut.img.Topic(o.Topic); t != nil {
+				id = cmp.Or(id, t.ID)
+			}
+			if o.CommittedOffset >= 0 {
+				offsets.add(id, g.GroupId, archive.Offset{Partition: o.Partition, Offset: o.CommittedOffset, Metadata: []byte(o.Metadata)})
 			}
 		}
 	}

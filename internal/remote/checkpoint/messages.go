@@ -9,5 +9,5 @@ import (
 type Status = protocol.DescribeBackupResponse
 
 func describeName(n archive.Name) protocol.ListedCheckpoint {
-	return protocol.ListedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: n.IsInexact}
+	return protocol.ListedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: n.IsInexact, IsUntrimmed: n.IsUntrimmed}
 }

@@ -61,6 +61,9 @@ func (o *Options) keptRetention() time.Duration {
 	return max(o.retention(), time.Duration(findKeptMs(o.Store.Image().Backup(), o.Now()))*time.Millisecond)
 }
 
+// maxHiddenAge returns for how long deleted records wait for the backup. A very short backup.retention.ms still leaves time for an outage.
+func (o *Options) maxHiddenAge() time.Duration { return max(o.keptRetention(), 24*time.Hour) }
+
 // isIncluded reports whether checkpoints have a topic.
 func (o *Options) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
 	overrides := config.Map(img.Config(remotemeta.TopicResource(t.Name)))
@@ -68,6 +71,8 @@ func (o *Options) isIncluded(img *metadata.Image, t *metadata.Topic) bool {
 	case metadata.IsInternal(t.Name): // A checkpoint has the group offsets itself, and no other state of the coordinators.
 		return false
 	case img.IsRestoring(t.ID): // A later restore would find this partial topic, instead of the complete one in earlier checkpoints.
+		return false
+	case t.IsHidden(): // A deleted topic gets a final checkpoint instead.
 		return false
 	case img.HasTier(t.ID): // The collector keeps only the objects of the topics that checkpoints have.
 		return true

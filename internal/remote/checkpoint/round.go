@@ -46,9 +46,9 @@ type round struct {
 	// id is random. It lets a leader distinguish the pins of two rounds.
 	id    int64
 	began time.Time
-	// deletion is nil, unless this is the final round of topics that are about to be deleted.
-	deletion *deletion
-	store    bucket.Store
+	// deletions has the topics of a final round, and is nil in an ordinary one.
+	deletions map[metadata.TopicID]*deletion
+	store     bucket.Store
 	// backup is the BackupRecord as this round last read or committed it.
 	backup protocol.BackupRecord
 	// previous is the newest checkpoint in the bucket. It supplies whatever this round cannot obtain.
@@ -59,6 +59,11 @@ type round struct {
 	checkpoint *archive.Checkpoint
 	// lateProblems says which partitions lack records in the checkpoint, and flaws says why other topics are inexact.
 	lateProblems, flaws health.Findings
+	// isSaved has the partitions that the checkpoint has up to the cut.
+	isSaved map[partitionID]bool
+	// untrimmedNumber is the checkpoint that the round has written for the trimmed records of trimmedTopics, or 0.
+	untrimmedNumber int64
+	trimmedTopics   []string
 
 	// mu guards the following fields and checkpoint.TopicDefaults during pollLeaders, which has a goroutine for each leader.
 	mu sync.Mutex
@@ -74,7 +79,7 @@ func (c *Checkpointer) newRound() *round {
 	return &round{
 		opts: c.opts, collector: c.collector, holding: c.holding, waitingOperators: &c.waitingOperators,
 		id: c.opts.NewNonce(), began: time.Now(), outcomes: make(map[partitionID]outcome),
-		lateProblems: health.Findings{}, flaws: health.Findings{},
+		lateProblems: health.Findings{}, flaws: health.Findings{}, isSaved: make(map[partitionID]bool),
 	}
 }
 
@@ -164,27 +169,35 @@ func (r *round) run(ctx context.Context) error {
 	r.addOmitted()
 	r.addPredecessors()
 	r.addSettings(r.cut.img)
-	r.checkpoint.Name = r.chooseName()
-
-	// A write can succeed long after its timeout. The name is therefore committed first, or a later round could mistake this
-	// checkpoint for that of another cluster.
-	claim := r.backup
-	claim.ClaimedNumber = r.checkpoint.Name.Number
-	claim.ClaimedNonce = r.checkpoint.Name.Nonce
-	if err := r.commit(ctx, claim); err != nil {
+	if err := r.saveTrims(ctx); err != nil {
 		return err
 	}
-	if err := r.checkpoint.Write(ctx, r.store); err != nil {
-		return fmt.Errorf("cannot write the checkpoint, and will retry: %w", err)
+	r.checkpoint.Name = r.chooseName()
+	if err := r.claimAndWrite(ctx, r.checkpoint); err != nil {
+		return err
 	}
 
 	summary := r.summarize()
-	if len(r.listProblems()) > 0 && claim.Problem == "" {
+	if len(r.listProblems()) > 0 && r.backup.Problem == "" {
 		r.opts.Logger.Warn("checkpoint of the backup is incomplete", "checkpoint", summary.WrittenNumber, "problem", summary.Problem)
-	} else if summary.Problem == "" && claim.Problem != "" {
+	} else if summary.Problem == "" && r.backup.Problem != "" {
 		r.opts.Logger.Info("backup is complete again", "checkpoint", summary.WrittenNumber)
 	}
 	return r.commit(ctx, summary)
+}
+
+// claimAndWrite writes an ordinary checkpoint. A write can succeed long after its timeout. The name is therefore committed first, or a later
+// round could mistake this checkpoint for that of another cluster.
+func (r *round) claimAndWrite(ctx context.Context, c *archive.Checkpoint) error {
+	claim := r.backup
+	claim.ClaimedNumber, claim.ClaimedNonce = c.Name.Number, c.Name.Nonce
+	if err := r.commit(ctx, claim); err != nil {
+		return err
+	}
+	if err := c.Write(ctx, r.store); err != nil {
+		return fmt.Errorf("cannot write the checkpoint, and will retry: %w", err)
+	}
+	return nil
 }
 
 // cutAndUpload takes the round's cut, for which it waits up to patience, and has the leaders upload up to that cut.
@@ -216,8 +229,13 @@ func (r *round) chooseName() archive.Name {
 
 // selects reports whether the round backs a topic up.
 func (r *round) selects(img *metadata.Image, t *metadata.Topic) bool {
-	return (r.deletion == nil || r.deletion.topics[t.ID]) && r.opts.isIncluded(img, t)
+	if r.isFinal() {
+		return r.deletions[t.ID] != nil
+	}
+	return r.opts.isIncluded(img, t)
 }
+
+func (r *round) isFinal() bool { return r.deletions != nil }
 
 // listTopics returns the topics that the round backs up, in name order.
 func (r *round) listTopics(img *metadata.Image) (topics []*metadata.Topic) {
@@ -267,18 +285,18 @@ func (r *round) setPending(pending []partitionID) {
 	r.pending = slices.Clone(pending)
 }
 
-// isWaitingFor reports whether the round is still polling a partition of one of the topics. Any goroutine may call it.
-func (r *round) isWaitingFor(topics map[metadata.TopicID]bool) bool {
+// isWaitingFor reports whether the round is still polling a partition of a topic that matches. Any goroutine may call it.
+func (r *round) isWaitingFor(matches func(metadata.TopicID) bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.pending, func(id partitionID) bool { return topics[id.TopicId] })
+	return slices.ContainsFunc(r.pending, func(id partitionID) bool { return matches(id.TopicId) })
 }
 
 // shouldGiveUp reports whether the round should write its checkpoint without the pending partitions, after it has polled them for the
 // given time. One bad partition must not stop the backup of all others.
 func (r *round) shouldGiveUp(pending []partitionID, polledFor time.Duration) bool {
-	if r.deletion != nil && time.Since(r.began) > finalUploadTime {
-		return true
+	if r.isFinal() {
+		return polledFor > finalPollTime
 	}
 	if polledFor <= remotemeta.FailoverTime { // A leader election may still end the problems.
 		return false
@@ -432,7 +450,7 @@ func decidePosition(img *metadata.Image, p *report) ([]metadata.Record, error) {
 func (r *round) excludeOmitted(ctx context.Context, snapshot *metadata.Image) error {
 	var omitted []partitionID
 	for t := range snapshot.Topics() {
-		if !metadata.IsInternal(t.Name) && !r.opts.isIncluded(snapshot, t) {
+		if !metadata.IsInternal(t.Name) && !r.opts.isIncluded(snapshot, t) && !snapshot.IsDeleted(t.ID) {
 			omitted = append(omitted, remotemeta.ListPartitions(t)...)
 		}
 	}

@@ -121,7 +121,7 @@ func listPartitionsIn(img *metadata.Image, state archive.State) string {
 	var names []string
 	for r := range img.Archives() {
 		if archive.State(r.State) == state {
-			names = append(names, remotemeta.PartitionName(img.TopicByID(r.TopicId).Name, r.Partition))
+			names = append(names, remotemeta.PartitionName(img.KnownName(img.TopicByID(r.TopicId)), r.Partition))
 		}
 	}
 	return health.Abbreviate(names, failure.MaxNames)

@@ -10,21 +10,23 @@ import (
 )
 
 // Cancel deletes the named topics that are loading or, without names, all of them. No client has seen their records,
-// so delete.topic.enable does not apply. Cancel fails and deletes nothing if a named topic is not being restored.
+// so delete.topic.enable does not apply. A topic that they were to replace stays as it is.
+// Cancel fails and deletes nothing if a named topic is not being restored.
 func (r *Restorer) Cancel(ctx context.Context, names []string, isDryRun bool) (*protocol.CancelRestoreResponse, error) {
 	res := new(protocol.CancelRestoreResponse)
 	completing := controller.WithOperationResponse(ctx, func(*metadata.Image) protocol.Message { return res })
 	err := r.opts.Controller.UpdateBackup(completing, func(img *metadata.Image) (records []metadata.Record, _ error) {
 		isNamed := make(map[string]bool)
 		for _, name := range names {
-			if t := img.Topic(name); t == nil || !img.IsRestoring(t.ID) {
+			if t := img.Topic(name); img.Replacement(name) == nil && (t == nil || !img.IsRestoring(t.ID)) {
 				return nil, fmt.Errorf("topic %s is not being restored", name)
 			}
 			isNamed[name] = true
 		}
 		for _, r := range listLoading(img) {
-			if t := img.TopicByID(r.TopicId); len(names) == 0 || isNamed[t.Name] {
-				res.Topics = append(res.Topics, restoredTopic{Name: t.Name, State: stateCanceled, Checkpoint: r.Checkpoint, PartitionCount: int32(len(t.Partitions))})
+			t := img.TopicByID(r.TopicId)
+			if name := img.KnownName(t); len(names) == 0 || isNamed[name] {
+				res.Topics = append(res.Topics, restoredTopic{Name: name, State: stateCanceled, Checkpoint: r.Checkpoint, PartitionCount: int32(len(t.Partitions))})
 				records = append(records, &protocol.RemoveTopicRecord{TopicId: t.ID})
 			}
 		}

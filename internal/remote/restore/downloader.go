@@ -90,7 +90,7 @@ func (r *downloader) reconcile(ctx context.Context, wg *sync.WaitGroup, img *met
 				current[id] = d
 			} else if mp.Leader == r.opts.Store.Self() {
 				ctx, stop := context.WithCancel(ctx)
-				d := &download{downloader: r, id: id, topic: t.Name, epoch: mp.LeaderEpoch, record: restore, stop: stop}
+				d := &download{downloader: r, id: id, topic: img.KnownName(t), epoch: mp.LeaderEpoch, record: restore, stop: stop}
 				current[id] = d
 				wg.Go(func() { d.run(ctx) })
 			}

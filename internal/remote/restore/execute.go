@@ -28,7 +28,7 @@ func (p *plan) execute(ctx context.Context) error {
 	fresh := p.listTargets(stateNew)
 	existing := slices.DeleteFunc(slices.Clone(fresh), func(t *target) bool { return t.local == nil || t.isReplacing() })
 	err := remotemeta.CommitEach(ctx, p.opts.Controller, existing, func(img *metadata.Image, t *target) []metadata.Record {
-		if img.TopicByID(t.local.ID) == nil || img.IsBeingCopied(t.local.ID) {
+		if img.Visible().TopicByID(t.local.ID) == nil || img.IsBeingCopied(t.local.ID) {
 			return nil
 		}
 		return []metadata.Record{reserveTopic(img, t.local.ID)}
@@ -37,10 +37,6 @@ func (p *plan) execute(ctx context.Context) error {
 		return err
 	}
 	in := p.inspectLocal(ctx, existing)
-	hasAllRecords, err := p.saveReplaced(ctx, fresh)
-	if err != nil {
-		return err
-	}
 
 	// The schemas are submitted first, because the releaser holds the other topics back only while the schemas are loading.
 	schemasIndex := slices.IndexFunc(fresh, func(t *target) bool { return t.Name == registry.Topic })
@@ -49,7 +45,7 @@ func (p *plan) execute(ctx context.Context) error {
 	}
 	return transfer.ForEach(ctx, fresh, func(ctx context.Context, t *target) error {
 		return p.opts.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-			if obstacle := findLateObstacle(img, in, hasAllRecords, t); obstacle != "" {
+			if obstacle := findLateObstacle(img, in, t); obstacle != "" {
 				return nil, fmt.Errorf("topic %s has changed since the restore was planned, and is not restored: %s", t.Name, obstacle)
 			}
 			return p.decideTopic(img, t)
@@ -63,30 +59,32 @@ func (p *plan) decideTopic(img *metadata.Image, t *target) ([]metadata.Record, e
 	if replicas == p.defaultReplicas() {
 		replicas = -1 // As in CreateTopics, -1 selects the default, which grows when the cluster gets more brokers.
 	}
-	var removal []metadata.Record
-	if img.TopicByID(t.ReplacedId) != nil {
-		removal = []metadata.Record{&protocol.RemoveTopicRecord{TopicId: t.ReplacedId}}
+	isReplacing := img.TopicByID(t.ReplacedId) != nil
+	if isReplacing { // The limits and the policies apply to the cluster as it will be after the exchange.
 		var err error
-		if img, _, err = img.Apply(removal); err != nil {
+		if img, _, err = img.Apply([]metadata.Record{&protocol.RemoveTopicRecord{TopicId: t.ReplacedId}}); err != nil {
 			return nil, err
 		}
 	}
 	id, records, err := p.opts.Controller.DecideTopicCopy(img, t.Name, int(t.PartitionCount), replicas, t.configs)
-	return slices.Concat(removal, records, []metadata.Record{beginLoading(id, t.version, p.req)}), err
+	if isReplacing {
+		records = p.hideReplacement(t, id, records)
+	}
+	return append(records, beginLoading(id, t.version, p.req)), err
 }
 
 // findLateObstacle returns why a target cannot begin loading in the latest image, or "" if it can. Its name must be free, or belong to
-// a reserved topic that the inspection has found to be unused, or to a replaced topic whose records the final round has saved.
-func findLateObstacle(img *metadata.Image, in *inspection, hasAllRecords savedCheck, t *target) string {
+// a reserved topic that the inspection has found to be unused, or to the topic that the target replaces.
+func findLateObstacle(img *metadata.Image, in *inspection, t *target) string {
 	switch {
+	case img.Topic(t.Name) == nil && img.IsDeleted(t.ReplacedId):
+		return "a client has just deleted the existing topic: run the command again"
 	case img.Topic(t.Name) == nil:
 		return ""
-	case t.local == nil, img.TopicByID(t.local.ID) == nil:
+	case t.local == nil, img.Topic(t.Name).ID != t.local.ID:
 		return "a client has just created the topic: run the command again"
-	case t.isReplacing() && hasAllRecords(img, img.Topic(t.Name)):
-		return ""
 	case t.isReplacing():
-		return "the existing topic may have received records since it was backed up: run the command again"
+		return ""
 	case findObstacle(in, t) != "":
 		return findObstacle(in, t)
 	case img.RestoreState(t.local.ID) != metadata.RestoreReserved:
@@ -99,8 +97,9 @@ func findLateObstacle(img *metadata.Image, in *inspection, hasAllRecords savedCh
 
 // decideResumed returns the record that applies the request's options to a restore in progress, unless that restore has just ended.
 func (p *plan) decideResumed(img *metadata.Image, t *target) []metadata.Record {
-	if img.RestoreState(t.local.ID) != metadata.RestoreLoading {
+	id := t.findReceiver().ID
+	if img.RestoreState(id) != metadata.RestoreLoading {
 		return nil
 	}
-	return []metadata.Record{resumeLoading(*img.LastBegunRestore(t.local.ID), p.req)}
+	return []metadata.Record{resumeLoading(*img.LastBegunRestore(id), p.req)}
 }

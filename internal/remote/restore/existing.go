@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -22,7 +23,11 @@ func (p *plan) checkExisting(ctx context.Context) {
 			p.blockers.Add(t.Name, "several of the selected topics have this name: restore them one at a time, each with its own --as NAME")
 		}
 		isTaken[t.Name] = true
-		if t.local != nil && !p.resume(t) {
+		switch {
+		case t.local == nil && t.loading == nil, p.resume(t):
+		case t.loading != nil:
+			p.blockers.Add(t.Name, "the topic is being replaced from another checkpoint: first run "+formatCancelCommand(t.Name))
+		default:
 			existing = append(existing, t)
 		}
 	}
@@ -48,21 +53,20 @@ func (p *plan) checkExisting(ctx context.Context) {
 // resume reports whether an earlier request began to restore the same topic of the same backup into the target's local topic. If
 // so, it sets the target's state, and this request continues that restore. An operator can therefore repeat an interrupted command.
 func (p *plan) resume(t *target) bool {
-	earlier := p.img.LastBegunRestore(t.local.ID)
+	earlier := p.img.LastBegunRestore(t.findReceiver().ID)
 	if earlier == nil || earlier.BackupId != p.backupID || earlier.SourceTopicId != t.version.Topic.ID.UUID {
 		return false
 	}
-	isLoading := p.img.RestoreState(t.local.ID) == metadata.RestoreLoading
-
-	if !isLoading && t.mayReplace && p.hasPointInTime() { // The topic may have had another bad write since.
+	isLoading := p.img.RestoreState(earlier.TopicId) == metadata.RestoreLoading
+	if !isLoading && p.namesDiscarded(t) { // The topic has had another bad write since.
 		return false
 	}
 
 	// The backup may have gained checkpoints since the earlier request. The earlier choice stands, unless the operator has now
-	// chosen a checkpoint with --at, or names a topic whose restore is done and so expects a newer copy.
+	// chosen a checkpoint with --at, or names a topic whose restore is done and so expects a newer copy. An age is no new choice.
 	if earlier.Checkpoint != t.Checkpoint || earlier.FinalKey != findFinalKey(t.version.Checkpoint.Name) {
 		expectsNewerCopy := !isLoading && !p.restoresAll()
-		if p.hasPointInTime() || expectsNewerCopy {
+		if (p.hasPointInTime() || expectsNewerCopy) && !p.req.IsAtRelative {
 			return false
 		}
 		p.notes.Add(t.Name, fmt.Sprintf("an earlier `jocko backup restore` of this topic chose checkpoint %d, "+
@@ -70,14 +74,24 @@ func (p *plan) resume(t *target) bool {
 		t.Checkpoint = earlier.Checkpoint
 	}
 
-	if isLoading {
+	const unchanged = "an earlier command has already restored the topic, so nothing changes; "
+	switch {
+	case t.loading != nil:
+		t.State, t.ReplacedId = stateResumed, p.img.Hidden(t.loading.ID).ReplacedId
+	case isLoading:
 		t.State = stateResumed
-	} else {
+	case t.mayReplace:
+		t.State, t.DiscardableId = stateRestored, t.local.ID
+		p.notes.Add(t.Name, unchanged+"to replace it once more, which deletes the records that it has received since, add --discard "+t.local.ID.String())
+	default:
 		t.State = stateRestored
-		p.notes.Add(t.Name, "an earlier command has already restored the topic, so nothing changes; to restore another copy, add --as NAME")
+		p.notes.Add(t.Name, unchanged+"to restore another copy, add --as NAME")
 	}
 	return true
 }
+
+// findReceiver returns the topic into which an earlier request may have restored the target, or nil.
+func (t *target) findReceiver() *metadata.Topic { return cmp.Or(t.loading, t.local) }
 
 // inspectLocal inspects the targets' existing topics. It waits up to remotemeta.FailoverTime for their leaders, because a client may
 // have just created the topics.

@@ -138,6 +138,11 @@ func (in *inspection) add(node metadata.BrokerID, resp *protocol.InspectRestoreR
 	}
 }
 
+// findName returns the name by which the operator knows an inspected topic.
+func (in *inspection) findName(topic metadata.TopicID) string {
+	return in.img.KnownName(in.img.TopicByID(topic))
+}
+
 // checkInspected returns why the inspection lacks a partition of the topic, or nil if it has all of them.
 func (in *inspection) checkInspected(t *metadata.Topic) error {
 	for _, p := range t.Partitions {

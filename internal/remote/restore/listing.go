@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/remote/access"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
@@ -21,6 +23,12 @@ func (r *Restorer) List(ctx context.Context) (*protocol.ListBackupResponse, erro
 	if err != nil {
 		return nil, err
 	}
+	r.awaitSaved(ctx, func(img *metadata.Image) []*protocol.HiddenTopicRecord {
+		return slices.DeleteFunc(slices.Collect(img.DeletedTopics()), func(t *protocol.HiddenTopicRecord) bool {
+			return r.opts.Now().Sub(time.UnixMilli(t.SinceMs)) > pendingWait
+		})
+	})
+	before := r.opts.Store.Image() // A topic that has stopped waiting since may lack its final checkpoint in the listing.
 	backups, err := archive.ListBackups(ctx, store)
 	if err != nil {
 		return nil, err
@@ -38,17 +46,25 @@ func (r *Restorer) List(ctx context.Context) (*protocol.ListBackupResponse, erro
 	}
 	isExact := own.FindExact(ctx)
 	for _, n := range slices.Backward(own.Checkpoints) {
-		res.Checkpoints = append(res.Checkpoints, protocol.ListedCheckpoint{Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: !isExact(n)})
+		res.Checkpoints = append(res.Checkpoints, protocol.ListedCheckpoint{
+			Number: n.Number, TimeMs: n.Time.UnixMilli(), IsInexact: !isExact(n), IsUntrimmed: n.IsUntrimmed,
+		})
 	}
 	newest, err := own.Read(ctx, archive.AnyNumber, archive.AnyTime)
 	if err != nil {
 		return nil, err
 	}
 
-	isDeleted := func(s archive.Source) bool { return img.TopicByID(s.TopicID()) == nil }
+	isDeleted := func(s archive.Source) bool { return img.Visible().TopicByID(s.TopicID()) == nil }
 	deleted, isTruncated := own.ListTopics(ctx, newest, isDeleted, maxListedDeletions)
 	if isTruncated {
 		res.Notes = append(res.Notes, "the backup has more deleted topics than are listed here; `jocko backup list` shows all of them")
+	}
+	restoredAs := make(map[metadata.TopicID][]string)
+	for restore := range img.Restores(metadata.RestoreDone) {
+		if t := img.Visible().TopicByID(restore.TopicId); t != nil && restore.BackupId == own.ID {
+			restoredAs[restore.SourceTopicId] = append(restoredAs[restore.SourceTopicId], t.Name)
+		}
 	}
 	for listed := range deleted {
 		switch {
@@ -59,6 +75,10 @@ func (r *Restorer) List(ctx context.Context) (*protocol.ListBackupResponse, erro
 		default:
 			t := describeVersion(listed.TopicVersion, listed.Topic.Name, stateDeleted)
 			t.Inexact = cmp.Or(t.Inexact, describeMissingFinal(listed.TopicVersion))
+			if before.IsDeleted(listed.ID) && !t.IsFinal {
+				t.Inexact = "the topic is not completely in the backup yet: " + describeWait(before.Hidden(listed.ID))
+			}
+			t.WasReplaced, t.RestoredAs = listed.Topic.WasReplaced, restoredAs[listed.ID]
 			res.Topics = append(res.Topics, t)
 		}
 	}

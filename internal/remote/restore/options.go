@@ -51,8 +51,8 @@ type Controller interface {
 	DecideTopicCopy(img *metadata.Image, name string, partitions, replicas int, configs config.Map) (metadata.TopicID, []metadata.Record, error)
 }
 
-// Backup is what --replace needs of this cluster's own backup. checkpoint.Checkpointer implements and documents the methods.
+// Backup is what a restore needs of this cluster's own backup. checkpoint.Checkpointer implements and documents the methods.
 type Backup interface {
-	IsIncluded(*metadata.Image, *metadata.Topic) bool
-	BeforeReplacement(context.Context, []metadata.TopicID) (hasAllRecords func(*metadata.Image, *metadata.Topic) bool, _ error)
+	DecideDeletion(*metadata.Image, *metadata.Topic) *protocol.HiddenTopicRecord
+	NoteRestore()
 }

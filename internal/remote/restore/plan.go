@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 )
@@ -21,6 +22,8 @@ type plan struct {
 	opts      *Options
 	inspector inspector
 	req       *Request
+	// id is random. See HiddenTopicRecord.RequestId.
+	id protocol.UUID
 	// img is the metadata at the start of the planning. execute checks its assumptions again in the latest image.
 	img *metadata.Image
 	// defaults has the defaults of topic configs that this cluster's brokers have.
@@ -50,6 +53,8 @@ type target struct {
 	version archive.TopicVersion
 	// local is the topic that already has the name in this cluster, or nil.
 	local *metadata.Topic
+	// loading is the hidden topic that an earlier request is restoring in order to take the name, or nil.
+	loading *metadata.Topic
 	// mayReplace means that the request has --replace, and that local can be replaced.
 	mayReplace bool
 
@@ -68,11 +73,15 @@ func (r *Restorer) Restore(ctx context.Context, req *Request) (*Result, error) {
 	if req.Replace && len(req.Topics) == 0 {
 		return nil, errors.New("a restore can replace only the topics that you name: use --replace with --topic")
 	}
+	if len(req.DiscardedIds) > 0 && !req.Replace {
+		return nil, errors.New("--discard names the topic that --replace may delete, so it needs --replace")
+	}
 	store, err := r.opts.Buckets.OpenSource(req.Url)
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
+	r.awaitSaved(ctx, func(img *metadata.Image) []*protocol.HiddenTopicRecord { return listAwaited(img, req) })
 	if err := r.opts.Planning.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
@@ -80,7 +89,7 @@ func (r *Restorer) Restore(ctx context.Context, req *Request) (*Result, error) {
 
 	img := r.opts.Store.Image()
 	p := &plan{
-		opts: r.opts, inspector: r.inspector, req: req, img: img, defaults: r.readDefaults(ctx, img),
+		opts: r.opts, inspector: r.inspector, req: req, id: r.opts.NewID(), img: img, defaults: r.readDefaults(ctx, img),
 		blockers: health.Findings{}, notes: health.Findings{},
 	}
 	if err := p.selectTopics(ctx, store); err != nil {
@@ -94,6 +103,7 @@ func (r *Restorer) Restore(ctx context.Context, req *Request) (*Result, error) {
 	p.planSettings()
 	p.planApplications(ctx)
 	p.suggestExactCheckpoint(ctx)
+	p.noteTrims(ctx)
 	if p.restoresAll() && len(p.targets) == 0 && len(p.settings) == 0 {
 		p.blockers.Add("backup "+p.backupID, "the checkpoint has no topics: see "+p.formatCommand("list"))
 	}
@@ -137,10 +147,13 @@ func (p *plan) formatExportCommand() string {
 // add adds a target for a topic of the backup, and notes what the backup lacks of that topic.
 func (p *plan) add(v archive.TopicVersion) {
 	name := cmp.Or(p.req.NewName, v.Topic.Name)
-	t := &target{version: v, local: p.img.Topic(name), restoredTopic: describeVersion(v, name, stateNew)}
+	t := &target{version: v, local: p.img.Visible().Topic(name), restoredTopic: describeVersion(v, name, stateNew)}
+	if r := p.img.Replacement(name); r != nil {
+		t.loading = p.img.TopicByID(r.TopicId)
+	}
 	t.mayReplace = p.req.Replace && t.local != nil && p.findReplacementObstacle(t) == ""
 	replacesSchemas := name == registry.Topic && v.Topic.Name != registry.Topic
-	if metadata.IsInternal(name) || replacesSchemas {
+	if metadata.IsInternal(name) || metadata.IsHiddenName(name) || replacesSchemas {
 		p.blockers.Add(name, "that name is reserved for an internal topic: choose another name with --as")
 	}
 	p.chooseConfigs(t)
@@ -178,11 +191,53 @@ func (p *plan) suggestExactCheckpoint(ctx context.Context) {
 	}
 	isExact := p.backup.FindExact(ctx)
 	for _, n := range slices.Backward(p.backup.Checkpoints) {
-		if n.Number < p.checkpoint.Name.Number && isExact(n) {
-			p.note("the last exact checkpoint is from %s; --at %d selects it", n.FormatTime(), n.Number)
+		if n.Number >= p.checkpoint.Name.Number || !isExact(n) {
+			continue
+		}
+		// A topic that this checkpoint lacks is newer, so the earlier checkpoints lack it too.
+		exact, err := p.backup.Read(ctx, n.Number, archive.AnyTime)
+		if err != nil {
 			return
 		}
+		topics := exact.TopicsByID()
+		lacksTopic := slices.ContainsFunc(p.targets, func(t *target) bool { return topics[t.SourceId] == nil })
+		if p.restoresAll() || !lacksTopic {
+			p.note("the last exact checkpoint is from %s; --at %d selects it", n.FormatTime(), n.Number)
+		}
+		return
 	}
+}
+
+// noteTrims tells the operator which checkpoint has the records that were trimmed from a named topic.
+func (p *plan) noteTrims(ctx context.Context) {
+	for _, t := range p.listTargets(stateNew) {
+		if count := t.version.Topic.TrimmedOffsets; count > 0 {
+			p.notes.Add(t.Name, "the topic includes "+formatOffsetCount(count)+" that had already been trimmed")
+		}
+		if p.restoresAll() {
+			continue
+		}
+		untrimmed, isFound := p.backup.FindUntrimmed(ctx, t.version)
+		switch {
+		case isFound && t.IsFinal:
+			p.notes.Add(t.Name, fmt.Sprintf("the topic was trimmed by %s shortly before its deletion; --at %s includes those",
+				formatOffsetCount(untrimmed.Topic.TrimmedOffsets), untrimmed.Checkpoint.Name.FormatTime()))
+		case isFound:
+			p.notes.Add(t.Name, fmt.Sprintf("the topic was trimmed after this checkpoint; --at %d has the trimmed records, and also the newer ones up to %s",
+				untrimmed.Checkpoint.Name.Number, archive.FormatSeconds(untrimmed.Checkpoint.Name.Time.UnixMilli())))
+		case hasHeldTrim(p.img, t.SourceId):
+			p.notes.Add(t.Name, "the topic was trimmed after the newest checkpoint; `jocko backup checkpoint` writes one with all trimmed records")
+		}
+	}
+}
+
+func hasHeldTrim(img *metadata.Image, topic metadata.TopicID) bool {
+	for trim := range img.HeldTrims() {
+		if trim.TopicId == topic {
+			return true
+		}
+	}
+	return false
 }
 
 // listTargets returns a new slice with the targets that are in a state, such as stateNew.

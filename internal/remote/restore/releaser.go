@@ -110,12 +110,19 @@ func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 		}
 		firstErr = cmp.Or(firstErr, err)
 	}
-	return cmp.Or(firstErr, transfer.ForEach(ctx, complete, func(ctx context.Context, restore *protocol.RestoreRecord) error {
-		if err := r.storeOffsets(ctx, in, restore, saved[restore.TopicId]); err != nil {
+	err := transfer.ForEach(ctx, complete, func(ctx context.Context, restore *protocol.RestoreRecord) error {
+		if err := r.storeOffsets(ctx, in, restore, saved[restore.TopicId]); err != nil || in.img.Hidden(restore.TopicId) != nil {
 			return err
 		}
-		return r.release(ctx, in, *restore)
-	}))
+		return r.release(ctx, in, restore)
+	})
+	if err == nil {
+		err = r.exchangeComplete(ctx, in, complete)
+	}
+	if len(complete) > 0 && len(listLoading(r.opts.Store.Image())) == 0 {
+		r.opts.Backup.NoteRestore()
+	}
+	return cmp.Or(firstErr, err)
 }
 
 // readTopic returns the source of a restore as its checkpoint has it.
@@ -150,7 +157,7 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 	t := in.img.TopicByID(restore.TopicId)
 	if saved.GroupCount() > 0 && r.opts.Store.Image().Topic(group.Topic) == nil {
 		if err := r.opts.CreateOffsetsTopic(ctx); err != nil {
-			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden from clients: %w", group.Topic, t.Name, err)
+			return fmt.Errorf("cannot create %s for the group offsets, so topic %s stays hidden from clients: %w", group.Topic, in.img.KnownName(t), err)
 		}
 	}
 
@@ -173,30 +180,47 @@ func (r *releaser) storeOffsets(ctx context.Context, in *inspection, restore *pr
 		for chunk := range slices.Chunk(offsets, offsetsPerRequest) {
 			req := &protocol.CopyGroupOffsetsRequest{MetadataOffset: int64(in.img.Index()), GroupId: g.id, IsShareGroup: g.isShareGroup, Offsets: chunk}
 			if err := r.sendOffsets(ctx, req); err != nil {
-				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", g.id, t.Name, err)
+				return fmt.Errorf("cannot store the offsets of group %s, so topic %s stays hidden from clients: %w", g.id, in.img.KnownName(t), err)
 			}
 		}
 		return nil
 	})
 }
 
-// release moves a topic to metadata.RestoreDone, unless the inspection that found it complete is outdated.
-func (r *releaser) release(ctx context.Context, in *inspection, restore protocol.RestoreRecord) error {
-	t := in.img.TopicByID(restore.TopicId)
-	var lostOffsets int64
-	for _, id := range remotemeta.ListPartitions(t) {
-		wanted := findSource(&restore, id.Partition).Range()
-		lostOffsets += max(min(in.partitions[id].Start, wanted.End)-wanted.First, 0)
-	}
-
-	err := r.opts.Controller.UpdateBackup(ctx, func(img *metadata.Image) ([]metadata.Record, error) {
-		if !in.holdsIn(img, t.ID) {
-			return nil, fmt.Errorf("topic %s was deleted or got a new leader while its restore was being completed; the controller checks it again", t.Name)
+// release moves topics to metadata.RestoreDone in one entry of the metadata log, unless the inspection that found them complete is outdated.
+func (r *releaser) release(ctx context.Context, in *inspection, restores ...*protocol.RestoreRecord) error {
+	err := r.opts.Controller.UpdateBackup(ctx, func(img *metadata.Image) (records []metadata.Record, _ error) {
+		for _, restore := range restores {
+			if !in.holdsIn(img, restore.TopicId) {
+				return nil, fmt.Errorf("topic %s was deleted or got a new leader while its restore was being completed; the controller checks it again",
+					in.findName(restore.TopicId))
+			}
+			if replacement := img.Hidden(restore.TopicId); replacement != nil {
+				exchange, err := r.decideExchange(img, replacement)
+				if err != nil {
+					return nil, err
+				}
+				records = append(records, exchange...)
+			}
+			records = append(records, finishLoading(*restore, in.countLostOffsets(restore), r.opts.Now()))
 		}
-		return []metadata.Record{finishLoading(restore, lostOffsets, r.opts.Now())}, nil
+		return records, nil
 	})
-	if err == nil {
-		r.opts.Changes.Info("topic restored", "topic", t.Name, "backup", restore.BackupId, "checkpoint", restore.Checkpoint, "lost_offsets", lostOffsets)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, restore := range restores {
+		r.opts.Changes.Info("topic restored", "topic", in.findName(restore.TopicId), "backup", restore.BackupId, "checkpoint", restore.Checkpoint,
+			"lost_offsets", in.countLostOffsets(restore))
+	}
+	return nil
+}
+
+// countLostOffsets returns the offsets that the leaders of a complete topic have skipped because of --accept-loss.
+func (in *inspection) countLostOffsets(restore *protocol.RestoreRecord) (count int64) {
+	for _, id := range remotemeta.ListPartitions(in.img.TopicByID(restore.TopicId)) {
+		wanted := findSource(restore, id.Partition).Range()
+		count += max(min(in.partitions[id].Start, wanted.End)-wanted.First, 0)
+	}
+	return count
 }

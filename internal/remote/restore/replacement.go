@@ -2,22 +2,23 @@ package restore
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	"github.com/travisjeffery/jocko/internal/remote/failure"
 	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
 )
 
-// This file implements `jocko backup restore --replace`. A running producer creates a deleted topic again within seconds, and would do
-// so once more if the operator deleted the new topic by hand. The restore therefore deletes the existing topic and creates the restored
-// one in the same entry of the metadata log. It first writes a final checkpoint of the existing topic, so that no record is lost.
+// This file plans `jocko backup restore --replace` (decision 0086). The records are restored into a hidden topic, while clients continue
+// to use the existing one. exchange.go gives the restored topic the name, once it is complete.
 
 // findReplacementObstacle returns why a request cannot replace the target's local topic, or "".
 func (p *plan) findReplacementObstacle(t *target) string {
@@ -32,45 +33,94 @@ func (p *plan) findReplacementObstacle(t *target) string {
 		return "the existing topic belongs to a mirror, and cannot be replaced"
 	case !config.DeleteTopicEnable.In(p.opts.Config(p.img)):
 		return "the existing topic cannot be replaced, because " + config.DeleteTopicEnable.Name + " is false"
-	case p.opts.Buckets.URL() == "", p.img.Backup() == nil, !p.opts.Backup.IsIncluded(p.img, t.local):
+	case p.opts.Backup.DecideDeletion(p.img, t.local) == nil:
 		return "the existing topic is not being backed up, so replacing it would lose its records: restore under another name with --as"
+	case !controller.CanHideRecords(p.img):
+		return "a topic can be replaced only after every node has been upgraded: finish the upgrade, or restore under another name with --as"
 	case t.version.Topic.ID.UUID == t.local.ID && !p.hasPointInTime():
 		return "the backup has no deleted topic of that name: to return the existing topic to an earlier state, add --at"
 	}
 	return ""
 }
 
-// planReplacement makes a target replace its local topic, whose size the inspection has.
+// planReplacement makes a target replace its local topic, whose size the inspection has, unless the operator may not mean that topic.
 func (p *plan) planReplacement(in *inspection, t *target) {
 	t.ReplacedId = t.local.ID
 	for _, id := range remotemeta.ListPartitions(t.local) {
 		t.ReplacedOffsets += in.partitions[id].End - in.partitions[id].Start
 	}
-	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, which has %s, is backed up and then deleted; "+
+	if doubt := p.findDoubt(in, t); doubt != "" {
+		t.DiscardableId = t.local.ID
+		p.blockers.Add(t.Name, fmt.Sprintf("%s. To delete the existing topic, which has %s, add --discard %s",
+			doubt, formatOffsetCount(t.ReplacedOffsets), t.local.ID))
+		return
+	}
+	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, which has %s, stays in use until the restore is complete, and is then deleted; "+
 		"`jocko backup restore --topic %s --as NAME` brings back its records", formatOffsetCount(t.ReplacedOffsets), t.local.ID))
+}
+
+const (
+	// markerAllowance is by how many offsets a topic may exceed another without counting as larger. Transaction markers take offsets too.
+	markerAllowance = 4
+	// repetitionTime is for how long after a restore a command with an age may be a repetition of the one that began the restore.
+	repetitionTime = 24 * time.Hour
+)
+
+// findDoubt returns why it is not evident that the operator wants to delete the target's local topic, or "". That is evident for a topic
+// that returns to its own past, and for one that a producer has just put in the place of a deleted topic.
+func (p *plan) findDoubt(in *inspection, t *target) string {
+	earlier := p.img.LastBegunRestore(t.local.ID)
+	isRollback := t.version.Topic.ID.UUID == t.local.ID
+	switch {
+	case p.namesDiscarded(t):
+		return ""
+	case len(p.req.DiscardedIds) > 0:
+		return "--discard does not have the ID of the existing topic"
+	case isRollback && p.req.IsAtRelative && earlier != nil && p.opts.Now().Sub(time.UnixMilli(earlier.DoneMs)) < repetitionTime:
+		return fmt.Sprintf("the topic was restored at %s, and an age in --at selects a later checkpoint each time that a command is repeated",
+			archive.FormatSeconds(earlier.DoneMs))
+	case isRollback:
+		return ""
+	case in.checkInspected(t.local) != nil:
+		return fmt.Sprintf("the size of the existing topic is unknown (%v)", in.checkInspected(t.local))
+	case in.all(t.local.ID, isUnused):
+		return ""
+	case earlier != nil:
+		return "an earlier command has restored the existing topic, which may have received records since"
+	case t.local.IsAutomatic && t.ReplacedOffsets <= t.Offsets+markerAllowance:
+		return ""
+	}
+	doubt := "the selected topic is an earlier one of the same name, and someone has created the existing topic on purpose"
+	if t.local.IsAutomatic {
+		doubt = "the selected topic is an earlier one of the same name, and is smaller than the existing topic"
+	}
+	if !p.hasPointInTime() {
+		doubt += ". To return the existing topic to an earlier state instead, add --at"
+	}
+	return doubt
+}
+
+// namesDiscarded reports whether the operator has given the ID of the target's local topic to --discard.
+func (p *plan) namesDiscarded(t *target) bool {
+	return p.req.Replace && t.local != nil && slices.Contains(p.req.DiscardedIds, t.local.ID)
 }
 
 func (t *target) isReplacing() bool { return t.ReplacedId != metadata.TopicID{} }
 
-// A savedCheck reports whether the final checkpoint of a replaced topic still has all of its records in an image.
-type savedCheck = func(*metadata.Image, *metadata.Topic) bool
-
-// saveReplaced writes the final checkpoints of the topics that the targets replace. It returns nil if there are none.
-func (p *plan) saveReplaced(ctx context.Context, targets []*target) (savedCheck, error) {
-	var topics []metadata.TopicID
-	for _, t := range targets {
-		if t.isReplacing() {
-			topics = append(topics, t.ReplacedId)
+// hideReplacement turns the records that create a topic into those that create it hidden, as the replacement of a target's local topic.
+func (p *plan) hideReplacement(t *target, id metadata.TopicID, records []metadata.Record) []metadata.Record {
+	name := metadata.HiddenName(t.Name, id)
+	for _, r := range records {
+		switch r := r.(type) {
+		case *protocol.TopicRecord:
+			r.Name = name
+		case *protocol.ConfigRecord:
+			r.ResourceName = name
 		}
 	}
-	if len(topics) == 0 {
-		return nil, nil
-	}
-	hasAllRecords, err := p.opts.Backup.BeforeReplacement(ctx, topics)
-	if err != nil {
-		return nil, fmt.Errorf("nothing was replaced, because the existing topic could not be backed up first: %w", err)
-	}
-	return hasAllRecords, nil
+	return append(records, &protocol.HiddenTopicRecord{
+		TopicId: id, State: protocol.HiddenReplacement, Name: t.Name, SinceMs: p.opts.Now().UnixMilli(), ReplacedId: t.ReplacedId, RequestId: p.id,
+	})
 }
 
 // checkReplacementIsUnambiguous adds a blocker if --replace could mean several of the deleted topics that have had one name. An operator

@@ -37,11 +37,16 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		p.selectAll(ctx, backup)
 		return nil
 	}
+	if !p.checkSaved() {
+		return nil
+	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(p.req.Topics))) {
 		versions, err := backup.FindTopic(ctx, p.checkpoint, name)
 		switch {
 		case err != nil:
 			return err
+		case len(versions) > 0 && p.hasPointInTime() && name == versions[0].Topic.Name && versions[0].Topic.WasReplaced:
+			p.selectSuccessor(name, versions)
 		case len(versions) > 0:
 			p.add(p.chooseVersion(versions))
 			p.checkReplacementIsUnambiguous(versions)
@@ -53,6 +58,18 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 		}
 	}
 	return nil
+}
+
+// selectSuccessor handles a name whose newest version up to the time of --at is a replaced topic. Another topic had the name by then.
+func (p *plan) selectSuccessor(name string, versions []archive.TopicVersion) {
+	replacedAt := versions[0].Checkpoint.Name.Time
+	if len(versions) > 1 && !versions[1].Topic.WasReplaced && !versions[1].Checkpoint.Name.Time.Before(replacedAt) {
+		p.add(versions[1])
+		return
+	}
+	p.blockers.Add(name, fmt.Sprintf("a restore replaced the topic at %s, and no checkpoint up to the given time has the restored topic: "+
+		"choose another checkpoint from %s, or select the replaced topic with --topic %s",
+		archive.FormatSeconds(replacedAt.UnixMilli()), p.formatCommand("list", "--checkpoints"), versions[0].Topic.ID))
 }
 
 // selectAll adds a target for each topic of the checkpoint, and a note for each topic that an operator might miss there.
@@ -153,7 +170,7 @@ func (p *plan) mayBeUseful(ctx context.Context, b *archive.Backup) bool {
 }
 
 // hasTopic reports whether a topic of the backup still exists in this cluster.
-func (p *plan) hasTopic(id archive.TopicID) bool { return p.img.TopicByID(id.UUID) != nil }
+func (p *plan) hasTopic(id archive.TopicID) bool { return p.img.Visible().TopicByID(id.UUID) != nil }
 
 func wasWrittenTo(t *archive.Topic) bool {
 	return slices.ContainsFunc(t.Partitions, func(p archive.Partition) bool { return p.Range().End > 0 })

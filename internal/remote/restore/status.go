@@ -20,8 +20,8 @@ func (r *Restorer) Describe(ctx context.Context, img *metadata.Image, topics []s
 		restores = append(restores, describeRestore(in, restore))
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
-		if t := img.Topic(name); t != nil && img.RestoreState(t.ID) == metadata.RestoreDone {
-			restores = append(restores, Status{Topic: name, State: stateRestored, LostOffsets: img.LastBegunRestore(t.ID).LostOffsets})
+		if t := img.Topic(name); t != nil && img.RestoreState(t.ID) == metadata.RestoreDone && img.Replacement(name) == nil {
+			restores = append(restores, Status{Topic: name, TopicId: t.ID, State: stateRestored, LostOffsets: img.LastBegunRestore(t.ID).LostOffsets})
 		}
 	}
 	slices.SortFunc(restores, func(a, b Status) int { return strings.Compare(a.Topic, b.Topic) })
@@ -30,7 +30,10 @@ func (r *Restorer) Describe(ctx context.Context, img *metadata.Image, topics []s
 
 func describeRestore(in *inspection, r *protocol.RestoreRecord) Status {
 	t := in.img.TopicByID(r.TopicId)
-	s := Status{Topic: t.Name, State: stateRestoring}
+	s := Status{Topic: in.findName(t.ID), TopicId: t.ID, State: stateRestoring}
+	if replacement := in.img.Hidden(t.ID); replacement != nil {
+		s.ReplacedId = replacement.ReplacedId
+	}
 	problems := health.Findings{}
 	for _, id := range remotemeta.ListPartitions(t) {
 		source := findSource(r, id.Partition)
@@ -42,10 +45,14 @@ func describeRestore(in *inspection, r *protocol.RestoreRecord) Status {
 		if t.Partitions[id.Partition].Leader == metadata.NoLeader {
 			p.Problem = failure.NoLeader
 		}
-		problems.Add(remotemeta.PartitionName(t.Name, id.Partition), p.Problem)
+		problems.Add(remotemeta.PartitionName(s.Topic, id.Partition), p.Problem)
 	}
 	if in.all(t.ID, isComplete) {
-		problems.Add(t.Name, in.releaseProblem)
+		problems.Add(s.Topic, in.releaseProblem)
+		if awaited := findFailedCompanion(in, t.ID); awaited != "" {
+			s.State = stateFailed
+			problems.Add(s.Topic, "the topic is replaced only together with "+awaited+", whose restore has failed")
+		}
 	} else if in.all(t.ID, hasEnded) {
 		s.State = stateFailed
 	}

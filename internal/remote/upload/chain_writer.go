@@ -213,8 +213,8 @@ func (w *chainWriter) correctBacklog(appendedBytes int64, highWatermark record.O
 
 // readHighWatermark returns the offset up to which a turn may upload.
 func (w *chainWriter) readHighWatermark() (record.Offset, error) {
-	// A tiered topic uploads while it is being restored, so that it can evict. ListOffset would fail, because the topic is hidden.
-	if w.opts.Store.Image().IsRestoring(w.id.TopicId) {
+	// ListOffset fails for a topic that clients do not see. A tiered topic uploads while it is being restored, so that it can evict.
+	if w.replica.IsDeleted() || w.opts.Store.Image().IsRestoring(w.id.TopicId) {
 		return w.replica.HighWatermarkIn(w.epoch)
 	}
 

@@ -30,13 +30,7 @@ func (u *Uploader) findAndPin(id partitionID, req *protocol.ReadPositionsRequest
 
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	pin := p.writer.replica.Pin()
-	pin.Round, pin.Until, pin.CompactBelow = req.PinningRound, time.Now().Add(pinTime), stable
-	if req.CloseMs > 0 {
-		pin.ClosedUntil = time.Now().Add(time.Duration(req.CloseMs) * time.Millisecond)
-		u.hurryLocked(p)
-	}
-	p.writer.replica.SetPin(pin)
+	p.writer.replica.SetPin(replica.Pin{Round: req.PinningRound, Until: time.Now().Add(pinTime), CompactBelow: stable})
 	return p, nil
 }
 
@@ -53,10 +47,10 @@ func (p *upload) keepPinned(round int64, stable record.Offset) {
 	}
 }
 
-// unpin ends the pin of a round whose upload is complete. A closed partition stays closed. The caller must hold Uploader.mu.
+// unpin ends the pin of a round whose upload is complete. The caller must hold Uploader.mu.
 func (p *upload) unpin(round int64) {
 	if pin := p.writer.replica.Pin(); pin.Round == round {
-		p.writer.replica.SetPin(replica.Pin{ClosedUntil: pin.ClosedUntil})
+		p.writer.replica.SetPin(replica.Pin{})
 		p.isUrgent = false
 	}
 }

@@ -7,14 +7,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/remote/failure"
 	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
 )
 
 // This file has the leader's part of a cut (decision 0082), in which the leader reports the position of each partition.
 
-// closeWait is how long a leader waits for the replication of the last records, after it has closed a partition.
-const closeWait = time.Second
+// settleWait is how long a leader waits until the log of a deleted topic is open again, and its last records are replicated.
+const settleWait = time.Second
 
 // A reading is a partition's position, as its leader reports it.
 type reading = protocol.ReadPositionsResponsePartition
@@ -27,20 +28,26 @@ func (u *Uploader) handleReadPositions(ctx context.Context, _ metadata.BrokerID,
 	}
 	resp := &protocol.ReadPositionsResponse{Partitions: make([]reading, len(req.Partitions))}
 	uploads := make([]*upload, len(req.Partitions))
+	settling, cancel := context.WithTimeout(ctx, settleWait)
+	defer cancel()
+	img := u.opts.Store.Image()
 	for i, id := range req.Partitions {
+		isNextTopic := i == 0 || id.TopicId != req.Partitions[i-1].TopicId
+		if isNextTopic && img.IsDeleted(id.TopicId) {
+			u.opts.Replicas.Wait(settling, id.TopicId, settleWait)
+		}
 		var err error
 		uploads[i], err = u.findAndPin(partitionID(id), req)
 		resp.Partitions[i].Problem = failure.Describe(err)
 	}
 
-	replicating, cancel := context.WithTimeout(ctx, closeWait)
-	defer cancel()
 	for i, p := range uploads {
 		if p == nil {
 			continue
 		}
-		if req.CloseMs > 0 {
-			p.writer.awaitReplication(replicating)
+		if p.writer.replica.IsDeleted() && !p.writer.awaitReplication(settling) {
+			resp.Partitions[i].Problem = "the last records are not replicated yet: see `jocko cluster health`"
+			continue
 		}
 		resp.Partitions[i] = p.writer.readPosition()
 		if req.PinningRound != 0 {
@@ -50,13 +57,16 @@ func (u *Uploader) handleReadPositions(ctx context.Context, _ metadata.BrokerID,
 	return resp, nil
 }
 
-// awaitReplication waits until the high watermark has reached the log's end, or until ctx ends.
-func (w *chainWriter) awaitReplication(ctx context.Context) {
-	_ = rpc.Retry(ctx, func() (retry bool, _ error) { // After a timeout, the remaining records have not been acknowledged with acks=all.
+// awaitReplication waits until the high watermark has reached the log's end, and returns false if ctx ends first. A new leader's high
+// watermark may be behind, and a producer with acks=1 has had its records acknowledged without it.
+func (w *chainWriter) awaitReplication(ctx context.Context) (isReplicated bool) {
+	_ = rpc.Retry(ctx, func() (retry bool, _ error) {
 		log := w.replica.Log()
-		_, end, err := w.replica.BoundsAsLeader(w.epoch) // This waits for an append in progress.
-		return err == nil && log != nil && log.HighWatermark() < end, nil
+		_, end, err := w.replica.BoundsAsLeader(w.epoch)
+		isReplicated = err != nil || log == nil || log.HighWatermark() >= end // readPosition reports the errors.
+		return !isReplicated, nil
 	})
+	return isReplicated
 }
 
 // readPosition returns the partition's position. Any goroutine may call it.
@@ -66,15 +76,22 @@ func (w *chainWriter) readPosition() reading {
 		return reading{Problem: errReplicaOffline.Error()}
 	}
 	// The start and the last stable offset are read before the end, so that neither exceeds it.
-	start, _, err := w.replica.BoundsAsLeader(w.epoch) // This waits for a deletion in progress.
+	var start record.Offset
+	visibleStart, _, err := w.replica.BoundsAsLeader(w.epoch)
+	if err == nil {
+		start, err = w.replica.DeleteReleased(w.epoch) // This waits for a deletion in progress.
+	}
 	if err != nil {
 		return reading{Problem: "the backup waits for the broker to lead the partition: " + err.Error()}
 	}
-	start = max(start, w.replica.RequestedStart(w.epoch))
 	stable := log.LastStable()
 	end, err := w.readHighWatermark()
 	if err != nil {
 		return reading{Problem: err.Error()}
 	}
-	return reading{LeaderEpoch: int32(w.epoch), Start: int64(start), End: int64(end), LastEpoch: int32(log.EpochFor(end - 1)), Stable: int64(stable)}
+	at := reading{LeaderEpoch: int32(w.epoch), Start: int64(start), End: int64(end), LastEpoch: int32(log.EpochFor(end - 1)), Stable: int64(stable)}
+	if visibleStart > start {
+		at.TrimmedTo = int64(min(visibleStart, end))
+	}
+	return at
 }

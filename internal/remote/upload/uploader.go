@@ -117,7 +117,7 @@ type upload struct {
 
 	// isScheduled is set while a turn is queued or running. It ensures that only one goroutine at a time uses the writer.
 	isScheduled bool
-	// isUrgent puts the partition's turns before those of the others, because a client's deletion waits for the upload.
+	// isUrgent puts the partition's turns before those of the others, because a client's DeleteRecords waits for the upload.
 	isUrgent bool
 	upkeep   upkeepState
 	// scannedBytes is commitlog.Log.AppendedBytes at the last scan, if wasScanned is set. The pacer needs the rate of appends.
@@ -142,6 +142,10 @@ func (u *Uploader) findOrCreateLocked(id partitionID) (*upload, error) {
 	local, err := u.opts.Replicas.ByID(id.TopicId, id.Partition)
 	if err != nil {
 		return nil, fmt.Errorf("the upload waits for the broker to open its replica: %w", err)
+	}
+
+	if local.Topic != img.TopicByID(id.TopicId).Name { // The topic has just been hidden or shown, and gets another replica.
+		return nil, errReplicaOffline
 	}
 
 	committed := remotemeta.FindProgress(img, id).Chain

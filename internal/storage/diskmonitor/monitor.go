@@ -38,6 +38,8 @@ type Options struct {
 	Broker   func(*metadata.Image) *config.Broker // returns the broker configs in effect
 	Now      func() time.Time                     // wall clock
 	Logger   *slog.Logger
+	// ReportCrowding tells the controller that a disk needs the space of deleted topics.
+	ReportCrowding func(context.Context, []metadata.TopicID) error
 }
 
 // Monitor manages the disk space of one broker.
@@ -130,7 +132,7 @@ func (m *Monitor) Pass(ctx context.Context) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.takeSnapshot()
-	if m.removeExpired(ctx, s) {
+	if hasReleased := m.releaseHidden(ctx, s); m.removeExpired(ctx, s) || hasReleased {
 		s = m.takeSnapshot()
 	}
 	if s.state.OverLimit() {

@@ -49,6 +49,9 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 	if policy.Protection == "" && others.Protection == retention.LongRetention {
 		policy.Protection = others.Protection
 	}
+	if img.IsDeleted(t.ID) { // The backup must get all of its records. See releaseHidden.
+		policy = retention.TopicOf(true, configs, broker)
+	}
 	if img.HasTier(t.ID) {
 		policy = retention.TieredTopic(configs)
 	}

@@ -147,7 +147,7 @@ func (m *Manifest) readMetadata() error {
 // findMissingLogs returns the sorted names of the node's replicas that none of its directories holds.
 func (m *Manifest) findMissingLogs(img *metadata.Image) (missing []string) {
 	self := metadata.BrokerID(m.Node)
-	for t := range img.Topics() {
+	for t := range img.Visible().Topics() {
 		for _, p := range t.Partitions {
 			if !slices.Contains(p.Replicas, self) || slices.Contains(p.Adding, self) {
 				continue

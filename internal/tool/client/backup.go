@@ -57,6 +57,28 @@ type BackupStatus struct {
 	RequestsPerMonth int64           `json:"requests_per_month"`
 	IsVersioned      bool            `json:"versioned"` // a deletion from the bucket only hides an object
 	Restores         []RestoreStatus `json:"restores"`
+	Pending          []PendingTopic  `json:"pending"`
+}
+
+// A PendingTopic has records that clients have deleted, and that stay on the disks until the backup has them.
+type PendingTopic struct {
+	Topic   string `json:"topic"`
+	ID      string `json:"id"`
+	Reason  string `json:"reason"` // deleted, replaced or trimmed
+	SinceMs int64  `json:"since_ms"`
+	Offsets int64  `json:"offsets"` // that wait; 0 for a deleted topic until the first attempt to upload it has ended
+	Problem string `json:"problem,omitempty"`
+}
+
+// NewPendingTopics converts the topics of a response. The result is not nil.
+func NewPendingTopics(topics []protocol.PendingTopic) []PendingTopic {
+	converted := []PendingTopic{}
+	for _, t := range topics {
+		converted = append(converted, PendingTopic{
+			Topic: t.Name, ID: t.TopicId.String(), Reason: t.Reason, SinceMs: t.SinceMs, Offsets: t.Offsets, Problem: t.Problem,
+		})
+	}
+	return converted
 }
 
 // RestoreStatus is protocol.DescribeBackupResponseRestore in the form that tools print.
@@ -68,6 +90,24 @@ type RestoreStatus struct {
 	Bytes           int64    `json:"size"`
 	LostOffsets     int64    `json:"lost_offsets"`
 	Problems        []string `json:"problems,omitempty"`
+	ID              string   `json:"id"`                    // of the topic that receives the records
+	ReplacedID      string   `json:"replaced_id,omitempty"` // the existing topic that stays in use until the restore is complete
+}
+
+// NewRestoreStatus converts a restore of a response.
+func NewRestoreStatus(r protocol.DescribeBackupResponseRestore) RestoreStatus {
+	return RestoreStatus{
+		Topic: r.Topic, State: r.State, Offsets: r.Offsets, RestoredOffsets: r.RestoredOffsets, Bytes: r.Bytes, LostOffsets: r.LostOffsets,
+		Problems: r.Problems, ID: r.TopicId.String(), ReplacedID: formatOptionalID(r.ReplacedId),
+	}
+}
+
+// formatOptionalID returns "" for the zero ID.
+func formatOptionalID(id protocol.UUID) string {
+	if id == (protocol.UUID{}) {
+		return ""
+	}
+	return id.String()
 }
 
 // States of a BackupStatus and of a RestoreStatus.
@@ -89,9 +129,10 @@ func ReadBackupStatus(ctx context.Context, adm Client) (*BackupStatus, error) {
 		AgeMs: s.AgeMs, IntervalMs: s.IntervalMs, RetentionMs: s.RetentionMs, TopicCount: s.TopicCount, LateTopicCount: s.LateTopicCount,
 		GraceRetentionMs: s.GraceRetentionMs, GraceUntilMs: s.GraceUntilMs,
 		Size: s.Bytes, RequestsPerMonth: s.RequestsPerMonth, IsVersioned: s.IsVersioned, Restores: []RestoreStatus{},
+		Pending: NewPendingTopics(s.Pending),
 	}
 	for _, r := range s.Restores {
-		status.Restores = append(status.Restores, RestoreStatus(r))
+		status.Restores = append(status.Restores, NewRestoreStatus(r))
 	}
 	return status, nil
 }
@@ -100,13 +141,10 @@ func ReadBackupStatus(ctx context.Context, adm Client) (*BackupStatus, error) {
 func ReadBackupStatusIfSupported(ctx context.Context, adm Client) (*BackupStatus, error) {
 	status, err := ReadBackupStatus(ctx, adm)
 	if errors.Is(err, ErrNoBackup) {
-		return &BackupStatus{State: BackupOff, Restores: []RestoreStatus{}}, nil
+		return &BackupStatus{State: BackupOff, Restores: []RestoreStatus{}, Pending: []PendingTopic{}}, nil
 	}
 	return status, err
 }
-
-// LastUploadTime is how long the controller may upload the last records of a backed-up topic, before it deletes the topic.
-const LastUploadTime = 15 * time.Second
 
 // An Undo has two sentences on whether and how the deletion of a topic can be undone.
 type Undo struct {
@@ -117,26 +155,20 @@ type Undo struct {
 }
 
 // DescribeUndo returns an Undo for each topic. It returns none if the backup is off or its status is unavailable, which must not prevent
-// a deletion. isBackupOff means that the cluster is known to have no backup. Otherwise the deletion may need LastUploadTime, even if the
-// client has no permission to read the status.
-func DescribeUndo(ctx context.Context, adm Client, topics []string) (undos map[string]Undo, isBackupOff bool) {
+// a deletion.
+func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]Undo {
 	ctx, cancel := context.WithTimeout(ctx, adm.Timeout()/3)
 	defer cancel()
 	s, err := DescribeBackup(ctx, adm, topics...)
-	switch {
-	case err != nil:
-		return nil, errors.Is(err, ErrNoBackup)
-	case s.State == BackupOff:
-		return nil, s.Problem == "" // A problem means that this broker lacks the bucket's URL, while the controller may have it.
-	case len(s.TopicsCompleteMs) != len(topics):
-		return nil, false
+	if err != nil || s.State == BackupOff || len(s.TopicsCompleteMs) != len(topics) {
+		return nil
 	}
 	keptMs := s.RetentionMs
 	if s.GraceUntilMs > 0 { // A lower retention deletes nothing before then.
 		keptMs = max(keptMs, min(s.GraceRetentionMs, s.GraceUntilMs-time.Now().UnixMilli()))
 	}
 	retention := config.HumanDuration(time.Duration(keptMs) * time.Millisecond)
-	undos = make(map[string]Undo)
+	undos := make(map[string]Undo)
 	for i, topic := range topics {
 		opening := fmt.Sprintf("For the next %s, `jocko backup restore --topic %s` brings back", retention, topic)
 		isExpectedToBeSaved := s.State != BackupFailing && slices.Contains(s.IncludedTopics, topic)
@@ -152,8 +184,10 @@ func DescribeUndo(ctx context.Context, adm Client, topics []string) (undos map[s
 		u.Expected = u.IfUnsaved
 		if isExpectedToBeSaved {
 			u.Expected = opening + " all records."
+		} else if s.TopicsCompleteMs[i] > 0 {
+			u.Expected += " Any later records wait on the disks until the backup has them, unless a disk needs the space."
 		}
 		undos[topic] = u
 	}
-	return undos, false
+	return undos
 }

@@ -12,6 +12,7 @@ type RestorePlan struct {
 	Quotas     int32           `json:"quotas"`
 	Notes      []string        `json:"notes,omitempty"`
 	Blockers   []string        `json:"blockers,omitempty"`
+	IsEarly    bool            `json:"early,omitempty"` // the blockers end by themselves, when deleted topics have been saved
 
 	CreatedACLs         []string `json:"created_acls,omitempty"`
 	RunningGroups       []string `json:"running_groups,omitempty"`       // must be stopped before the restore
@@ -34,6 +35,8 @@ type RestoredTopic struct {
 	IsFinal     bool     `json:"at_deletion"`           // the topic is restored as it was just before its deletion
 	Inexact     string   `json:"inexact,omitempty"`     // why the topic may lack records, or be from another moment than the others
 	ReplacedID  string   `json:"replaced_id,omitempty"` // the existing topic that the restore deletes
+	// DiscardableID is the existing topic that a request may delete only if it names that ID.
+	DiscardableID string `json:"discardable_id,omitempty"`
 }
 
 // Results of a RestoredTopic, in addition to ResultPlanned, RestoreFailed and RestoreDone.
@@ -53,13 +56,15 @@ func (t RestoredTopic) IsChanged() bool {
 func NewRestorePlan(r *protocol.RestoreTopicsResponse, isDryRun bool) *RestorePlan {
 	plan := &RestorePlan{
 		BackupID: r.BackupId, Checkpoint: r.Checkpoint, TimeMs: r.TimeMs, Topics: []RestoredTopic{}, ACLs: r.AclCount, Quotas: r.QuotaCount,
-		Notes: r.Notes, Blockers: r.Blockers, CreatedACLs: r.Acls, RunningGroups: r.RunningGroups, StreamsApplications: r.StreamsApplications,
+		IsEarly: r.IsEarly,
+		Notes:   r.Notes, Blockers: r.Blockers, CreatedACLs: r.Acls, RunningGroups: r.RunningGroups, StreamsApplications: r.StreamsApplications,
 	}
 	isApplied := !isDryRun && len(r.Blockers) == 0
 	for _, t := range r.Topics {
 		topic := RestoredTopic{
 			Topic: t.Name, Source: t.SourceName, Result: t.State, CompleteMs: t.CompleteMs, Partitions: t.PartitionCount,
 			Offsets: t.Offsets, Size: t.Bytes, Groups: t.GroupCount, Retention: t.Retention, IsFinal: t.IsFinal, Inexact: t.Inexact,
+			ReplacedID: formatOptionalID(t.ReplacedId), DiscardableID: formatOptionalID(t.DiscardableId),
 		}
 		switch t.State {
 		case "new", "resumed":
@@ -69,9 +74,6 @@ func NewRestorePlan(r *protocol.RestoreTopicsResponse, isDryRun bool) *RestorePl
 		}
 		if topic.IsChanged() && !isApplied {
 			topic.Result = ResultPlanned
-		}
-		if t.ReplacedId != (protocol.UUID{}) {
-			topic.ReplacedID = t.ReplacedId.String()
 		}
 		plan.Topics = append(plan.Topics, topic)
 	}

@@ -104,6 +104,8 @@ type restoreRequest struct {
 	NewName      string `json:"new_name"`
 	Replace      bool   `json:"replace"`
 	SkipExisting bool   `json:"skip_existing"`
+	// DiscardID is the ID of the existing topic that Replace may delete, as a plan has shown it, or "".
+	DiscardID string `json:"discard_id"`
 }
 
 // restorePreview is the plan of a restore that has not begun.
@@ -152,6 +154,13 @@ func sendRestore(ctx context.Context, c *call, in restoreRequest, isDryRun bool)
 	if !in.All {
 		change.Topics = []string{in.Topic}
 	}
+	if in.DiscardID != "" {
+		id, err := protocol.ParseUUID(in.DiscardID)
+		if err != nil {
+			return nil, invalidf("discard_id is not the ID of a topic")
+		}
+		change.DiscardedIds = []protocol.UUID{id}
+	}
 	result, err := sendBackupRequest[*protocol.RestoreTopicsResponse](ctx, c, change, isDryRun)
 	if err != nil {
 		return nil, err
@@ -172,7 +181,7 @@ func describeRestores(ctx context.Context, c *call, in restoredTopics) ([]client
 	}
 	var restores []client.RestoreStatus
 	for _, r := range status.Restores {
-		restores = append(restores, client.RestoreStatus(r))
+		restores = append(restores, client.NewRestoreStatus(r))
 	}
 	return restores, nil
 }
@@ -184,6 +193,5 @@ type deletionUndo struct {
 
 func describeUndo(ctx context.Context, c *call) (deletionUndo, error) {
 	topic := c.param("topic")
-	undos, _ := client.DescribeUndo(ctx, c.adm, []string{topic})
-	return deletionUndo{undos[topic].Expected}, nil
+	return deletionUndo{client.DescribeUndo(ctx, c.adm, []string{topic})[topic].Expected}, nil
 }

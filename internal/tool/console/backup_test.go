@@ -151,7 +151,9 @@ func TestRestoreFollowsACLs(t *testing.T) {
 
 		f.allow("delete", "topic", "orders")
 		check("POST /api/backup/plan-restore", restore, 200, `"name_taken":true,"may_replace":true`)
-		check("POST /api/backup/restore", replace, 200, "replaced_id")
+		blocked := callAPI[client.RestorePlan](t, f.console, "POST /api/backup/restore", replace, "Cookie", app)
+		replace = strings.Replace(replace, "{", `{"discard_id":"`+blocked.Topics[0].DiscardableID+`",`, 1)
+		check("POST /api/backup/restore", replace, 200, `"result":"restoring"`)
 		f.expectRestored("orders")
 	})
 }
@@ -169,7 +171,7 @@ func TestReadOnlyConsoleRestoresNothing(t *testing.T) {
 	})
 }
 
-func TestDeletionWarnsOfUnsavedRecords(t *testing.T) {
+func TestDeletionPromisesOnlySavedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newBackupFixture(t)
 		f.createOrders("saved")
@@ -179,8 +181,8 @@ func TestDeletionWarnsOfUnsavedRecords(t *testing.T) {
 		}
 		expect(t, f.post("records/produce", `{"topic":"orders","record":{"value":"unsaved"}}`), 200, "")
 		got := callAPI[deletionResult](t, f.console, "POST /api/topics/delete", `{"topic":"orders"}`, "Cookie", f.admin)
-		if !strings.Contains(got.Warning, "could not be backed up") || !strings.Contains(got.Undo, "the records up to") {
-			t.Errorf("got %+v, want a warning and the time up to which the backup has the records", got)
+		if !strings.Contains(got.Undo, "the records up to") {
+			t.Errorf("got %+v, want the time up to which the backup has the records", got)
 		}
 	})
 }

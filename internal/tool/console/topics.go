@@ -229,9 +229,6 @@ func createTopic(ctx context.Context, c *call, in topicChange) (*changeResult, e
 	return &changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
 }
 
-// deletionTimeout replaces brokerTimeout for a deletion.
-const deletionTimeout = brokerTimeout + client.LastUploadTime
-
 // deletionResult is empty unless the topic was deleted although its last records could not be backed up.
 type deletionResult struct {
 	Warning string `json:"warning,omitempty"` // from the controller
@@ -243,11 +240,8 @@ func deleteTopic(ctx context.Context, c *call, in topicChange) (*deletionResult,
 		return nil, err
 	}
 	topics := []string{in.Topic}
-	undos, _ := client.DescribeUndo(ctx, c.adm, topics) // The status no longer has the topic after its deletion.
-	undo := undos[in.Topic]
-	adm := client.Wrap(c.adm.Wire)
-	adm.SetTimeoutMillis(int32(deletionTimeout.Milliseconds()))
-	failed, warnings, err := client.DeleteTopics(ctx, adm, topics)
+	undo := client.DescribeUndo(ctx, c.adm, topics)[in.Topic] // The status no longer has the topic after its deletion.
+	failed, warnings, err := client.DeleteTopics(ctx, c.adm, topics)
 	if err = cmp.Or(err, failed[in.Topic]); err != nil {
 		return nil, err
 	}

@@ -123,6 +123,7 @@ export interface BackupView {
   requests_per_month: Int64;
   versioned: boolean;
   restores: RestoreStatus[];
+  pending: PendingTopic[];
   supported: boolean;
 }
 
@@ -771,6 +772,15 @@ export interface Payload {
   error?: string;
 }
 
+export interface PendingTopic {
+  topic: string;
+  id: string;
+  reason: string;
+  since_ms: Int64;
+  offsets: Int64;
+  problem?: string;
+}
+
 export interface Permissions {
   alter_cluster: boolean;
   alter_quotas: boolean;
@@ -909,6 +919,7 @@ export interface RestorePlan {
   quotas: number;
   notes?: string[];
   blockers?: string[];
+  early?: boolean;
   created_acls?: string[];
   running_groups?: string[];
   streams_applications?: string[];
@@ -923,6 +934,7 @@ export interface RestorePreview {
   quotas: number;
   notes?: string[];
   blockers?: string[];
+  early?: boolean;
   created_acls?: string[];
   running_groups?: string[];
   streams_applications?: string[];
@@ -938,6 +950,7 @@ export interface RestoreRequest {
   new_name: string;
   replace: boolean;
   skip_existing: boolean;
+  discard_id: string;
 }
 
 export interface RestoreStatus {
@@ -948,6 +961,8 @@ export interface RestoreStatus {
   size: Int64;
   lost_offsets: Int64;
   problems?: string[];
+  id: string;
+  replaced_id?: string;
 }
 
 export interface RestoredTopic {
@@ -965,6 +980,7 @@ export interface RestoredTopic {
   at_deletion: boolean;
   inexact?: string;
   replaced_id?: string;
+  discardable_id?: string;
 }
 
 export interface RestoredTopics {
