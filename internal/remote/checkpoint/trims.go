@@ -101,14 +101,27 @@ func (c *Checkpointer) decideTrim(img *metadata.Image, trim protocol.HideRecords
 	return []metadata.Record{next}
 }
 
-// applyTrims returns a copy of a topic without the records that clients had trimmed at the cut, and sets the original's TrimmedOffsets. A
-// partition whose upload is late keeps those records, because its trim is not released.
+// findSavedTrim returns the offset below which clients had trimmed a partition at the cut, as far as the round's checkpoint can restore
+// those records. A restore aborts a transaction that was open at the cut, so its records wait for a later round.
+func (r *round) findSavedTrim(id partitionID) int64 {
+	at := r.cut.readings[id]
+	switch {
+	case !r.isSaved[id]:
+		return 0
+	case r.isFinal(): // No later round follows.
+		return at.TrimmedTo
+	}
+	return min(at.TrimmedTo, at.Stable)
+}
+
+// applyTrims returns a copy of a topic without the records below findSavedTrim, and sets the original's TrimmedOffsets. The copy keeps
+// the other trimmed records, because their trims are not released.
 func (r *round) applyTrims(untrimmed *archive.Topic) *archive.Topic {
 	trimmed := *untrimmed
 	trimmed.Partitions = slices.Clone(untrimmed.Partitions)
 	for i, p := range trimmed.Partitions {
 		id := partitionID{TopicId: trimmed.ID.UUID, Partition: int32(i)}
-		if start := r.cut.readings[id].TrimmedTo; r.isSaved[id] && start > p.Chain.Start {
+		if start := r.findSavedTrim(id); start > p.Chain.Start {
 			trimmed.Partitions[i].Chain = p.Chain.Trim(start)
 			untrimmed.TrimmedOffsets += start - p.Chain.Start
 		}
@@ -142,14 +155,16 @@ func (r *round) saveTrims(ctx context.Context) error {
 		func(img *metadata.Image, trim *protocol.TrimRecord) []metadata.Record {
 			id := partitionID{TopicId: trim.TopicId, Partition: trim.Partition}
 			t := r.cut.img.TopicByID(id.TopicId)
+			// If the trim was committed during the cut, the leader may have reported an earlier one.
+			wasReported := r.cut.before.Trim(id.TopicId, id.Partition) == trim
+			isAllSaved := wasReported && r.isSaved[id] && r.findSavedTrim(id) == r.cut.readings[id].TrimmedTo
 			switch {
 			case t.IsHidden():
-			case !r.opts.isIncluded(r.cut.img, t), r.isSaved[id] && r.cut.before.Trim(id.TopicId, id.Partition) == trim:
+				return nil
+			case !r.opts.isIncluded(r.cut.img, t), isAllSaved:
 				return decideRelease(img, id, trim.Start)
-			case r.isSaved[id]: // The trim was committed during the cut, so the leader may have reported an earlier one.
-				return decideRelease(img, id, r.cut.readings[id].TrimmedTo)
 			}
-			return nil
+			return decideRelease(img, id, r.findSavedTrim(id))
 		})
 }
 
