@@ -26,7 +26,7 @@ const (
 // checkObjects fails if the bucket cannot be read, or if a replica has records that a restore of the topic would not find. It then has those
 // records uploaded again.
 func (r *round) checkObjects(ctx context.Context, t *archive.Topic, readUntil time.Time) error {
-	objects, err := r.listObjects(ctx, t)
+	objects, err := r.listObjects(ctx, remotemeta.ListPartitions(r.cut.img.TopicByID(t.ID.UUID)))
 	if err != nil {
 		return fmt.Errorf("cannot list the topic's objects: %w", err)
 	}
@@ -56,23 +56,27 @@ func (r *round) checkObjects(ctx context.Context, t *archive.Topic, readUntil ti
 		return err
 	}
 
-	img := r.opts.Store.Image()
 	for i, p := range t.Partitions {
-		committed := remotemeta.FindProgress(img, partitionID{TopicId: t.ID.UUID, Partition: int32(i)})
-		isRepairable := !committed.FindMissing(archive.Range{First: committed.Eviction.LeaderStart, End: committed.Chain.End}).IsEmpty()
-		if committed.State == archive.StateBroken || isRepairable || committed.Chain.Number != p.Chain.Number {
+		if r.isBeingRepaired(partitionID{TopicId: t.ID.UUID, Partition: int32(i)}, p.Chain) {
 			return fmt.Errorf("partition %d: an object is missing or corrupt, so its records are being uploaded again", i)
 		}
 	}
 	return nil
 }
 
-// listObjects returns the objects of a topic, and commits the loss of those that are missing.
-func (r *round) listObjects(ctx context.Context, t *archive.Topic) (all []archive.Object, _ error) {
+// isBeingRepaired reports whether a partition's chain in the round's checkpoint lacks records that a replica can upload again.
+func (r *round) isBeingRepaired(id partitionID, saved archive.Chain) bool {
+	committed := remotemeta.FindProgress(r.opts.Store.Image(), id)
+	isRepairable := !committed.FindMissing(archive.Range{First: committed.Eviction.LeaderStart, End: committed.Chain.End}).IsEmpty()
+	return committed.State == archive.StateBroken || isRepairable || committed.Chain.Number != saved.Number
+}
+
+// listObjects returns the objects of partitions, and commits the loss of those that are missing.
+func (r *round) listObjects(ctx context.Context, partitions []partitionID) (all []archive.Object, _ error) {
 	img := r.opts.Store.Image()
 	var checks []chainCheck
 	var mu sync.Mutex
-	err := transfer.ForEach(ctx, remotemeta.ListPartitions(r.cut.img.TopicByID(t.ID.UUID)), func(ctx context.Context, id partitionID) error {
+	err := transfer.ForEach(ctx, partitions, func(ctx context.Context, id partitionID) error {
 		committed := remotemeta.FindProgress(img, id)
 		if committed.Chain.IsEmpty() {
 			return nil

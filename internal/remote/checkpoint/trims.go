@@ -129,9 +129,33 @@ func (r *round) applyTrims(untrimmed *archive.Topic) *archive.Topic {
 	return &trimmed
 }
 
+// checkTrimmedObjects lists the objects of the partitions whose trims the round would release. If one is missing or the listing fails, the
+// trim waits for a later round. Unlike a final round, this reads no object, because some applications trim every record that they write.
+func (r *round) checkTrimmedObjects(ctx context.Context) {
+	chains := make(map[partitionID]archive.Chain)
+	var trimmed []partitionID
+	for _, t := range r.checkpoint.Topics {
+		for i, p := range t.Partitions {
+			if id := (partitionID{TopicId: t.ID.UUID, Partition: int32(i)}); r.findSavedTrim(id) > p.Chain.Start {
+				chains[id], trimmed = p.Chain, append(trimmed, id)
+			}
+		}
+	}
+	if len(trimmed) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, finalWriteTimeout)
+	defer cancel()
+	_, err := r.listObjects(ctx, trimmed) // The status reports the bucket's errors.
+	for _, id := range trimmed {
+		r.isSaved[id] = err == nil && !r.isBeingRepaired(id, chains[id])
+	}
+}
+
 // saveTrims writes the untrimmed checkpoint if there are trimmed records, and releases the trims. It leaves the round's checkpoint without
 // those records.
 func (r *round) saveTrims(ctx context.Context) error {
+	r.checkTrimmedObjects(ctx)
 	var trimmed []*archive.Topic
 	for _, t := range r.checkpoint.Topics {
 		trimmed = append(trimmed, r.applyTrims(t))
