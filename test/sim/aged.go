@@ -63,6 +63,7 @@ type aged struct {
 	source  *agedSource
 	bucket  *agedBucket
 	tokens  tokenLedger
+	undo    *agedUndo // nil unless the history has ordersTopic
 	names   int
 	failed  sync.Once
 
@@ -119,11 +120,20 @@ func RunAgedCampaign(t *testing.T, histories int, cli *CLI) {
 func runAgedHistory(t *testing.T, seed uint64, trace io.Writer, cli *CLI) {
 	h := newAged(t, seed)
 	h.cli = cli
+	// The checks of the commands need metadata that changes only on request, and a deletion ends by itself.
+	if cli == nil && seed%4 >= 2 {
+		h.undo = newAgedUndo()
+	}
 	defer h.bucket.late.Wait()
 	defer h.traced(trace)()
 	h.create()
 	defer func() { h.source.close() }()
 	h.startMirror()
+	if h.undo != nil {
+		h.createOrders()
+		h.watchSources()
+		defer h.undo.sources.stop()
+	}
 	h.startClients()
 	defer func() { h.clients.stop() }()
 	actions := h.chooseActions()
@@ -384,7 +394,7 @@ func (h *aged) reviveMembers() {
 }
 
 // settle ends the nodes' faults, and waits until the cluster can survive the loss of another volume: every member serves, and
-// the metadata, the coordinators' topics, jobsTopic, tokensTopic and journalTopic are fully replicated.
+// the metadata, the coordinators' topics, jobsTopic, tokensTopic, journalTopic and ordersTopic are fully replicated.
 func (h *aged) settle() {
 	h.healNetwork()
 	for _, m := range h.members {
@@ -397,7 +407,7 @@ func (h *aged) settle() {
 				return fmt.Errorf("machine %d does not serve", m.Number)
 			}
 		}
-		return h.command(h.checkRedundancy)
+		return cmp.Or(h.command(h.checkRedundancy), h.checkOrdersRedundancy())
 	})
 	h.degraded = false
 	clear(h.suspect)
@@ -463,6 +473,9 @@ func (h *aged) finish() {
 	h.bucket.heal()
 	h.settle()
 	h.endMaintenance()
+	if h.undo != nil {
+		h.finishUndo()
+	}
 	h.checkOperations()
 	h.mustRun("the scrubber is on", func(ctx context.Context, adm client.Client) error {
 		_, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "log.scrub.interval.ms", Value: new("20000")}})
@@ -481,6 +494,9 @@ func (h *aged) finish() {
 	h.checkMetadata(h.members...)
 	h.clients.checkProgress()
 	h.clients.checkDeliveries()
+	if h.undo != nil {
+		h.checkOrders()
+	}
 	h.removeQuarantined()
 	h.checkDisks()
 	h.await("the tiered topics are evicted", h.checkEvicted)

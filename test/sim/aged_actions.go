@@ -26,7 +26,7 @@ import (
 // themes, so that the remaining actions meet each other more often (swarm testing).
 func (h *aged) chooseActions() []func() {
 	actions := []func(){h.restartNode, h.stopNode, h.reviveMembers, h.reviveMembers, h.addShareGroup, h.auditOperations, h.cutAllPower}
-	for _, theme := range [][]func(){
+	themes := [][]func(){
 		{h.disturbNetwork, h.disturbNetwork, h.healNetwork, h.jumpClock},
 		{h.replaceVolumes, h.forgetVolumes, h.snapshotVolumes, h.returnVolumes, h.returnVolumes, h.electUncleanly},
 		{h.corruptBatch, h.corruptBatch, h.corruptBatch, h.loseSegment, h.loseSegment, h.salvage, h.removeQuarantined, h.movePartition},
@@ -38,12 +38,17 @@ func (h *aged) chooseActions() []func() {
 		{h.disturbBucket, h.disturbBucket, h.rehearseRestore},
 		{h.rehearseRestore, h.restoreTokens, h.excludeTopic},
 		{h.trimTiered, h.trimTiered, h.disturbBucket},
-		{h.fillVolume, h.fillVolume},
-		{h.backUpOrRestore, h.backUpOrRestore},
-	} {
+	}
+	if h.undo == nil { // A full disk and an offline restore both give up the deleted records that wait for the bucket.
+		themes = append(themes, []func(){h.fillVolume, h.fillVolume}, []func(){h.backUpOrRestore, h.backUpOrRestore})
+	}
+	for _, theme := range themes {
 		if h.r.IntN(2) == 0 {
 			actions = append(actions, theme...)
 		}
+	}
+	if h.undo != nil {
+		actions = slices.Concat(actions, slices.Repeat(h.chooseUndoActions(), 2))
 	}
 	return actions
 }

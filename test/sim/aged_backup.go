@@ -62,6 +62,9 @@ func (h *aged) checkBucket() {
 		return
 	}
 	chains := h.listObjects(checkpoints[0].Name.Backup)
+	for _, o := range h.listSpoiled() {
+		chains[o.Chain] = append(chains[o.Chain], o.Object)
+	}
 	for _, c := range checkpoints {
 		for _, topic := range c.Topics {
 			for index, p := range topic.Partitions {
@@ -112,17 +115,16 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 		return
 	}
 	frozen := h.newBucket(h.bucket.disk.Crash(vfs.Written, 0)) // in which the checkpoint does not expire
-	m := h.newStandalone(agedMachines + 2)
+	for _, o := range h.listSpoiled() {
+		putObject(h.t, frozen.direct, o.Key(), o.original)
+	}
+	m := h.startRestorer(frozen)
 	defer m.c.Close()
 	defer func() {
 		if h.t.Failed() {
 			h.t.Logf("the log of the node that restores checkpoint %d:\n%s", c.Name.Number, m.c.Log())
 		}
 	}()
-	m.c.configs["remote.storage.restore.urls"] = bucketURL
-	m.c.configureEnv = func(p *nodeProcess, env *node.Env) { env.OpenBucket = frozen.openFor(p) }
-	m.Start()
-	m.c.awaitServing(h.t)
 	h.changeBackup(m.c, &protocol.RestoreTopicsRequest{Url: bucketURL, BackupId: c.Name.Backup, Checkpoint: c.Name.Number})
 	time.Sleep(upTo(h.r, 2*time.Second))
 	m.Kill()
@@ -145,6 +147,16 @@ func (h *aged) rehearse(c *archive.Checkpoint) {
 	if err := cmp.Or(checkNothingIsLater(c.Name.Time.Add(h.maxClockLag), restored), checkOffsetsHaveRecords(c, restored), checkTransactionsAreWhole(c, restored)); err != nil {
 		h.abort("in the restore of checkpoint %d, %v", c.Name.Number, err)
 	}
+}
+
+// startRestorer starts a new node that can restore from a bucket. The caller must close its cluster.
+func (h *aged) startRestorer(b *agedBucket) *Machine {
+	m := h.newStandalone(agedMachines + 2)
+	m.c.configs["remote.storage.restore.urls"] = bucketURL
+	m.c.configureEnv = func(p *nodeProcess, env *node.Env) { env.OpenBucket = b.openFor(p) }
+	m.Start()
+	m.c.awaitServing(h.t)
+	return m
 }
 
 // checkNothingIsLater returns an error if a restored record was created after the checkpoint's time. That holds for inexact topics too.

@@ -51,6 +51,9 @@ func (h *aged) startClients() {
 	c.startGroup("classic")
 	c.startGroup("consumer", kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	c.startShareGroup()
+	if h.undo != nil {
+		c.startOrderClients()
+	}
 }
 
 func (c *agedClients) stop() {
@@ -141,15 +144,15 @@ func (c *agedClients) writeBatch(conn *chaos.Client, tp chaos.Partition, size in
 	return err
 }
 
-// runConsumers runs one consumer of jobsTopic after another until the clients stop. Each is killed after a random time,
+// runConsumers runs one consumer of a topic after another until the clients stop. Each is killed after a random time,
 // which also avoids the locks that a clean shutdown of franz-go holds across requests: they would stop virtual time.
-func (c *agedClients) runConsumers(r *rand.Rand, consume func(ctx context.Context, newClient func(...kgo.Opt) *kgo.Client)) {
+func (c *agedClients) runConsumers(r *rand.Rand, topic string, consume func(ctx context.Context, newClient func(...kgo.Opt) *kgo.Client)) {
 	for c.consumeCtx.Err() == nil {
 		d := killableDialer{cluster: c.h.Cluster}
 		d.ctx, d.kill = context.WithTimeout(c.consumeCtx, 20*time.Second+upTo(r, 80*time.Second))
 		var cl *kgo.Client
 		consume(d.ctx, func(opts ...kgo.Opt) *kgo.Client {
-			cl = c.h.Client(c.h.pool, append(opts, kgo.ConsumeTopics(jobsTopic), kgo.Dialer(d.dial), kgo.WithContext(d.ctx),
+			cl = c.h.Client(c.h.pool, append(opts, kgo.ConsumeTopics(topic), kgo.Dialer(d.dial), kgo.WithContext(d.ctx),
 				kgo.FetchMaxWait(2*time.Second), kgo.MetadataMinAge(time.Second))...)
 			return cl
 		})
@@ -233,7 +236,7 @@ func (c *agedClients) startGroup(kind string, opts ...kgo.Opt) {
 	for range 2 {
 		r := c.h.newRand()
 		c.consuming.Go(func() {
-			c.runConsumers(r, func(ctx context.Context, newClient func(...kgo.Opt) *kgo.Client) {
+			c.runConsumers(r, jobsTopic, func(ctx context.Context, newClient func(...kgo.Opt) *kgo.Client) {
 				c.consumeInGroup(ctx, r, l, func(more ...kgo.Opt) *kgo.Client { return newClient(append(more, opts...)...) })
 			})
 		})
@@ -293,7 +296,7 @@ func (c *agedClients) startShareGroup() {
 	c.h.Note("share group %s starts", l.group)
 	r := c.h.newRand()
 	c.consuming.Go(func() {
-		c.runConsumers(r, func(ctx context.Context, newClient func(...kgo.Opt) *kgo.Client) {
+		c.runConsumers(r, jobsTopic, func(ctx context.Context, newClient func(...kgo.Opt) *kgo.Client) {
 			cl := newClient(kgo.ShareGroup(l.group), kgo.ShareMaxRecords(4), kgo.ShareMaxRecordsStrict())
 			for ctx.Err() == nil {
 				l.accept(cl.PollFetches(ctx).Records())

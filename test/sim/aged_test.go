@@ -21,6 +21,8 @@ import (
 //   - The metrics and the client report the lag that the ledger has, for every kind of group.
 //   - Every retained checkpoint of the online backup has its objects. A restore has the records that were acknowledged before
 //     it, and no aborted record or deleted key.
+//   - Each acknowledged record of a topic that is deleted, trimmed or replaced is live or restorable. A failed replacement
+//     leaves the live topic, and a repeated one discards nothing.
 //   - A tiered topic evicts only what the bucket has, and serves it from there at both isolation levels.
 //   - After a lost log, a lost object or compaction, a tiered topic reads identically from the disk, from the bucket and
 //     from a restore. A slow consumer receives evicted records too.
