@@ -3,7 +3,10 @@ package console
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
@@ -14,7 +17,7 @@ type backupView struct {
 	IsSupported bool `json:"supported"` // false for Apache Kafka, whose state is off
 }
 
-// describeBackup does not involve the bucket, so it can be polled.
+// describeBackup can be polled, because the broker limits how often it probes the bucket, and how long it waits for that.
 func describeBackup(ctx context.Context, c *call) (*backupView, error) {
 	status, err := client.ReadBackupStatus(ctx, c.adm)
 	if errors.Is(err, client.ErrNoBackup) {
@@ -38,6 +41,8 @@ type checkpointView struct {
 	Number  int64 `json:"number"`
 	TimeMs  int64 `json:"time_ms"`
 	IsExact bool  `json:"exact"`
+	// IsUntrimmed means that the checkpoint still has the records that were trimmed shortly before it.
+	IsUntrimmed bool `json:"untrimmed"`
 }
 
 // deletedTopic has an ID because several deleted topics can have had the same name. See client.RestoredTopic for the other fields.
@@ -50,6 +55,10 @@ type deletedTopic struct {
 	Partitions int32  `json:"partitions"`
 	Offsets    int64  `json:"offsets"`
 	Size       int64  `json:"size"`
+	// WasReplaced means that a restore has deleted the topic, in order to take its name.
+	WasReplaced bool `json:"replaced"`
+	// RestoredAs names the existing topics that were restored from this one.
+	RestoredAs []string `json:"restored_as"`
 }
 
 // listBackupContents makes the controller read the bucket, so the application does not poll it.
@@ -61,12 +70,15 @@ func listBackupContents(_ context.Context, c *call) (*backupContents, error) {
 	}
 	contents := &backupContents{BackupID: r.BackupId, Notes: r.Notes}
 	for _, checkpoint := range r.Checkpoints {
-		contents.Checkpoints = append(contents.Checkpoints, checkpointView{checkpoint.Number, checkpoint.TimeMs, !checkpoint.IsInexact})
+		contents.Checkpoints = append(contents.Checkpoints, checkpointView{
+			Number: checkpoint.Number, TimeMs: checkpoint.TimeMs, IsExact: !checkpoint.IsInexact, IsUntrimmed: checkpoint.IsUntrimmed,
+		})
 	}
 	for _, t := range r.Topics {
 		contents.DeletedTopics = append(contents.DeletedTopics, deletedTopic{
 			Topic: t.Name, ID: t.SourceId.String(), CompleteMs: t.CompleteMs, IsFinal: t.IsFinal, Inexact: t.Inexact,
 			Partitions: t.PartitionCount, Offsets: t.Offsets, Size: t.Bytes,
+			WasReplaced: t.WasReplaced, RestoredAs: slices.Sorted(slices.Values(t.RestoredAs)),
 		})
 	}
 	return contents, nil
@@ -91,7 +103,7 @@ func sendBackupRequest[R protocol.Message](ctx context.Context, c *call, req pro
 		return none, errors.New("the controller did not respond in time, perhaps because the " +
 			"bucket is slow; use `jocko backup` on the command line, which waits longer")
 	}
-	return none, errors.New("the controller did not respond in time, and may have begun the restore; repeating the restore is harmless")
+	return none, errors.New("the controller did not respond in time, and may have applied the request; repeating the request is harmless")
 }
 
 // restoreRequest has the flags of `jocko backup restore` that the console offers.
@@ -111,39 +123,86 @@ type restoreRequest struct {
 // restorePreview is the plan of a restore that has not begun.
 type restorePreview struct {
 	client.RestorePlan
-	// IsNameTaken means that the restore of a single topic is blocked or replaces a topic, and that a topic has the requested name.
+	// IsNameTaken means that a topic has the requested name, and that the restore of a single topic is blocked, changes nothing or
+	// replaces that topic.
 	IsNameTaken bool `json:"name_taken"`
 	// MayReplace means that the user may delete the topic that has the name.
 	MayReplace bool `json:"may_replace"`
+	// Replaced is null unless the restore deletes a topic. The plan applies only to a request whose DiscardID is that topic's ID.
+	Replaced *replacedTopic `json:"replaced"`
 }
 
-// planRestore changes nothing.
+// replacedTopic is the existing topic that a restore deletes once the restored topic is complete.
+type replacedTopic struct {
+	ID      string `json:"id"`
+	Offsets *int64 `json:"offsets"` // null if the request only continues a replacement that is in progress
+	// Doubt is why the controller does not take it for granted that the user means this topic, or "".
+	Doubt string `json:"doubt"`
+}
+
+// planRestore changes nothing. If the controller replaces a topic only when the request names that topic, planRestore returns the plan
+// for a request that does so, together with the controller's doubt.
 func planRestore(ctx context.Context, c *call, in restoreRequest) (*restorePreview, error) {
 	const isDryRun = true
-	plan, err := sendRestore(c.attended, c, in, isDryRun)
+	result, err := sendRestore(c.attended, c, in, isDryRun)
 	if err != nil {
 		return nil, err
 	}
+	plan, doubt := client.NewRestorePlan(result, isDryRun), ""
+	if in.DiscardID == "" && len(plan.Topics) == 1 && plan.Topics[0].DiscardableID != "" {
+		in.DiscardID, doubt = plan.Topics[0].DiscardableID, describeDoubt(plan)
+		if result, err = sendRestore(c.attended, c, in, isDryRun); err != nil {
+			return nil, err
+		}
+		plan = client.NewRestorePlan(result, isDryRun)
+	}
 	preview := &restorePreview{RestorePlan: *plan}
-	mayHaveConflict := !in.All && len(plan.Topics) == 1 && (len(plan.Blockers) > 0 || in.Replace)
+	if in.All || len(plan.Topics) != 1 {
+		return preview, nil
+	}
+
+	topic := plan.Topics[0]
+	if topic.ReplacedID != "" {
+		preview.Replaced = &replacedTopic{ID: topic.ReplacedID, Doubt: doubt}
+		if t := result.Topics[0]; t.State != "resumed" {
+			preview.Replaced.Offsets = &t.ReplacedOffsets
+		}
+	}
+	mayHaveConflict := len(plan.Blockers) > 0 || in.Replace || topic.Result == client.RestoreUnchanged
 	if !mayHaveConflict {
 		return preview, nil
 	}
 	// After any error, the plan is still valid, and its blockers say what is wrong.
-	if permissions, err := client.DescribePermissions(ctx, c.adm, &plan.Topics[0].Topic, nil); err == nil {
+	if permissions, err := client.DescribePermissions(ctx, c.adm, &topic.Topic, nil); err == nil {
 		preview.IsNameTaken = true
 		preview.MayReplace = permissions.DeleteTopic
 	}
 	return preview, nil
 }
 
+// describeDoubt returns why the only topic of a plan has a DiscardableID, without the controller's advice for the command line.
+func describeDoubt(plan *client.RestorePlan) string {
+	topic := plan.Topics[0]
+	for _, blocker := range plan.Blockers {
+		if strings.HasSuffix(blocker, topic.DiscardableID) {
+			doubt, _, _ := strings.Cut(strings.TrimPrefix(blocker, topic.Topic+": "), ". To ")
+			return doubt
+		}
+	}
+	return "an earlier restore has already returned the topic to this state, so replacing it again deletes the records that it has received since"
+}
+
 // beginRestore does not wait for the records. The controller plans the restore again, and changes nothing if the result has blockers.
 func beginRestore(ctx context.Context, c *call, in restoreRequest) (*client.RestorePlan, error) {
 	const isDryRun = false
-	return sendRestore(ctx, c, in, isDryRun)
+	result, err := sendRestore(ctx, c, in, isDryRun)
+	if err != nil {
+		return nil, err
+	}
+	return client.NewRestorePlan(result, isDryRun), nil
 }
 
-func sendRestore(ctx context.Context, c *call, in restoreRequest, isDryRun bool) (*client.RestorePlan, error) {
+func sendRestore(ctx context.Context, c *call, in restoreRequest, isDryRun bool) (*protocol.RestoreTopicsResponse, error) {
 	if in.All == (in.Topic != "") {
 		return nil, invalidf("select either one topic or all topics")
 	}
@@ -161,14 +220,10 @@ func sendRestore(ctx context.Context, c *call, in restoreRequest, isDryRun bool)
 		}
 		change.DiscardedIds = []protocol.UUID{id}
 	}
-	result, err := sendBackupRequest[*protocol.RestoreTopicsResponse](ctx, c, change, isDryRun)
-	if err != nil {
-		return nil, err
-	}
-	return client.NewRestorePlan(result, isDryRun), nil
+	return sendBackupRequest[*protocol.RestoreTopicsResponse](ctx, c, change, isDryRun)
 }
 
-// restoredTopics names the topics of a restore that the application follows.
+// restoredTopics names the topics of a restore that the application follows or cancels.
 type restoredTopics struct {
 	Topics []string `json:"topics"`
 }
@@ -186,12 +241,46 @@ func describeRestores(ctx context.Context, c *call, in restoredTopics) ([]client
 	return restores, nil
 }
 
-// deletionUndo has a result of client.DescribeUndo, or none.
-type deletionUndo struct {
-	Text string `json:"text"`
+// cancelRestores deletes the incomplete copies of the named topics, and returns their names. A topic that they were to replace stays.
+func cancelRestores(ctx context.Context, c *call, in restoredTopics) (*restoredTopics, error) {
+	if len(in.Topics) == 0 { // The controller would cancel all restores.
+		return nil, invalidf("select the topics whose restore to cancel")
+	}
+	const isDryRun = false
+	result, err := sendBackupRequest[*protocol.CancelRestoreResponse](ctx, c, &protocol.CancelRestoreRequest{Topics: in.Topics}, isDryRun)
+	if err != nil {
+		return nil, err
+	}
+	canceled := new(restoredTopics)
+	for _, t := range result.Topics {
+		canceled.Topics = append(canceled.Topics, t.Name)
+	}
+	return canceled, nil
 }
 
-func describeUndo(ctx context.Context, c *call) (deletionUndo, error) {
-	topic := c.param("topic")
-	return deletionUndo{client.DescribeUndo(ctx, c.adm, []string{topic})[topic].Expected}, nil
+// listUnlimitedRestores names the restored topics that have no retention limit, in order. A restore lifts those limits.
+func listUnlimitedRestores(ctx context.Context, c *call) ([]string, error) {
+	topics, err := c.adm.ListTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	status, err := client.DescribeBackup(ctx, c.adm, topics.Names()...)
+	if err != nil {
+		return nil, err
+	}
+	var restored []string
+	for _, r := range status.Restores {
+		if r.State == client.RestoreDone && !isInternal(r.Topic) {
+			restored = append(restored, r.Topic)
+		}
+	}
+	if len(restored) == 0 {
+		return nil, nil
+	}
+	configs, err := readTopicConfigs(ctx, c, restored, client.RetentionConfigs...)
+	return slices.DeleteFunc(restored, func(topic string) bool {
+		values := configs[topic]
+		isLifted := values != nil && slices.Contains(config.CleanupPolicy.In(values), "delete") && formatRetention(values) == noRetentionLimit
+		return !isLifted
+	}), err
 }

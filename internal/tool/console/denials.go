@@ -14,7 +14,7 @@ var (
 		"brokers/configs": "DESCRIBE_CONFIGS", "quotas": "DESCRIBE_CONFIGS", "quotas/alter": "ALTER_CONFIGS",
 		"operations/plan": "ALTER", "operations/apply": "ALTER", "backup/plan-restore": "ALTER", "backup/restore": "ALTER",
 		"users/set": "DESCRIBE and ALTER", "users/delete": "DESCRIBE and ALTER", "acls/create": "ALTER", "acls/delete": "ALTER",
-		"topics/create": "CREATE", "records/produce": "IDEMPOTENT_WRITE",
+		"topics/create": "CREATE", "records/produce": "IDEMPOTENT_WRITE", "backup/cancel": "ALTER",
 	}
 	topicOperations = map[string]string{
 		"topics/configs": "DESCRIBE_CONFIGS", "topics/create": "CREATE", "topics/delete": "DELETE", "topics/trim": "DELETE",

@@ -83,6 +83,8 @@ func (c *Console) routes() []route {
 		post("backup/plan-restore", adminRead, planRestore),
 		post("backup/restore", change, beginRestore),
 		post("backup/progress", adminRead, describeRestores),
+		post("backup/cancel", change, cancelRestores),
+		get("backup/unlimited", adminRead, listUnlimitedRestores),
 
 		get("users", adminRead, listUsers),
 		post("users/set", change, setUser),

@@ -120,6 +120,8 @@ func describeRetention(ctx context.Context, c *call, topics []string) (map[strin
 	return texts, err
 }
 
+const noRetentionLimit = "no limit"
+
 func formatRetention(values config.Map) string {
 	var limits []string
 	for _, limit := range []struct{ key, scope string }{
@@ -133,7 +135,7 @@ func formatRetention(values config.Map) string {
 		limits = append(limits, fmt.Sprint(percent, "% of a broker's disks"))
 	}
 	if len(limits) == 0 || !slices.Contains(config.CleanupPolicy.In(values), "delete") {
-		return "no limit"
+		return noRetentionLimit
 	}
 	return strings.Join(limits, " or ")
 }
@@ -229,24 +231,29 @@ func createTopic(ctx context.Context, c *call, in topicChange) (*changeResult, e
 	return &changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
 }
 
-// deletionResult is empty unless the topic was deleted although its last records could not be backed up.
+// deletionResult is empty unless the topic was deleted although the backup may lack its last records.
 type deletionResult struct {
-	Warning string `json:"warning,omitempty"` // from the controller
-	Undo    string `json:"undo,omitempty"`    // what a restore still brings back
+	Warning string `json:"warning,omitempty"`
+	Undo    string `json:"undo,omitempty"` // what a restore still brings back
 }
 
 func deleteTopic(ctx context.Context, c *call, in topicChange) (*deletionResult, error) {
 	if _, err := parseTopicChange(in); err != nil {
 		return nil, err
 	}
-	topics := []string{in.Topic}
-	undo := client.DescribeUndo(ctx, c.adm, topics)[in.Topic] // The status no longer has the topic after its deletion.
-	failed, warnings, err := client.DeleteTopics(ctx, c.adm, topics)
+	undo, err := readUndo(ctx, c, in.Topic) // The status no longer has the topic after its deletion.
+	if err != nil {
+		undo = new(undoView) // An unavailable status must not prevent a deletion.
+	}
+	failed, warnings, err := client.DeleteTopics(ctx, c.adm, []string{in.Topic})
 	if err = cmp.Or(err, failed[in.Topic]); err != nil {
 		return nil, err
 	}
-	if warnings[in.Topic] == "" {
-		return &deletionResult{}, nil
+	switch {
+	case warnings[in.Topic] != "": // The disks have not kept the records.
+		return &deletionResult{Warning: warnings[in.Topic], Undo: undo.ifUnsaved}, nil
+	case undo.Deletion != "" && !undo.IsAssured:
+		return &deletionResult{Warning: "The backup may not have its last records yet.", Undo: undo.Deletion}, nil
 	}
-	return &deletionResult{Warning: warnings[in.Topic], Undo: undo.IfUnsaved}, nil
+	return &deletionResult{}, nil
 }

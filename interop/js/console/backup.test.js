@@ -39,7 +39,17 @@ test("a deleted topic comes back with its records", async (t) => {
   await tab.see("The restore is complete", "Retention is now unlimited", "retention.ms=604800000");
   await tab.seeRows("Restores", [0, 1, 2], [["orders", "restored", "2 of 2"]]);
   assert.deepEqual(await tab.check("backup-restored"), []);
-  await tab.runCommands({ confirm: true });
+  await tab.click("Close");
+  await tab.seeRows("Deleted topics", [0, 5], [["orders", "deleted, restored as orders"]]);
+
+  await tab.go("backup"); // The notice about the retention stays until the topic has a limit.
+  await tab.seeRows("Unlimited retention", [0], [["orders"]]);
+  assert.deepEqual(await tab.check("backup-unlimited"), []);
+  await tab.click("Restore orders");
+  await tab.see("Retention is now unlimited");
+  await shell((await tab.scope.locator(".command code", { hasText: "retention.ms=604800000" }).textContent()) + " --yes");
+  await tab.click("Close");
+  await tab.seeRows("Unlimited retention", [0], []);
   await tab.click("orders");
   await tab.seeRows("Records", [4], [["second"], ["first"]]);
 
@@ -70,7 +80,8 @@ test("a producer has created the deleted topic again", async (t) => {
   assert.ok(!(await isDisabled(tab, "Restore")));
 
   await tab.fill({ "Restore as": "", "Replace the existing topic": true });
-  await tab.see("which has 1 offset");
+  await tab.see("which has 1 offset", /\(1 offset, \d+ B on disk\)/, "someone has created the existing topic on purpose");
+  assert.doesNotMatch((await tab.scope.locator(".notice").allTextContents()).join(), /--/);
   assert.ok(await isDisabled(tab, "Replace topic"));
   await tab.fill({ "Type events to confirm": "events" });
   assert.deepEqual(await tab.check("backup-replace"), []);
@@ -79,7 +90,7 @@ test("a producer has created the deleted topic again", async (t) => {
   await tab.click("events");
   await tab.seeRows("Records", [4], [["old"]]);
   await tab.go("backup?q=events");
-  await tab.seeRows("Deleted topics", [0], [["events"], ["events"]]); // The replaced topic is in the backup too.
+  await tab.seeRows("Deleted topics", [0, 5], [["events", "replaced"], ["events", "deleted, restored as events"]]);
 });
 
 test("a checkpoint", async (t) => {
@@ -122,6 +133,69 @@ test("all topics of a checkpoint, with a changelog of Kafka Streams", async (t) 
   await tab.seeRows("Restores", [0, 1, 2], [[changelog, "restored", "1 of 1"]]);
 });
 
+test("a second rollback to the same checkpoint", async (t) => {
+  await shell("jocko topic create stock --partitions 1 && echo good | jocko produce stock");
+  const { checkpoint } = await jocko("backup checkpoint");
+  const tab = await Tab.open(t, url);
+  const choose = async () => {
+    await tab.go("backup");
+    await tab.click("Restore checkpoint " + checkpoint);
+    await tab.fill({ Topic: "stock", "Replace the existing topic": true, "Type stock to confirm": "stock" });
+  };
+  await shell("echo bad | jocko produce stock");
+  await choose();
+  await tab.see("(2 offsets");
+  await tab.click("Replace topic");
+  await tab.see("The restore is complete");
+
+  await shell("printf 'worse\\nworst\\n' | jocko produce stock");
+  await choose();
+  await tab.see("an earlier restore has already returned the topic to this state", "(3 offsets");
+  assert.deepEqual(await tab.check("backup-second-rollback"), []);
+  const [request] = await Promise.all([tab.page.waitForRequest("**/api/backup/restore"), tab.click("Replace topic")]);
+  await tab.see("The restore is complete");
+  assert.equal(await shell("jocko consume stock --exit"), "good\n");
+
+  await shell("echo kept | jocko produce stock");
+  const repeated = await (await tab.post("backup/restore", request.postDataJSON())).json();
+  assert.equal(repeated.topics[0].result, "unchanged");
+  assert.equal(await shell("jocko consume stock --exit"), "good\nkept\n");
+
+  await choose(); // Another topic takes the name after the preview.
+  await tab.see("(2 offsets");
+  await shell("jocko topic delete stock && jocko topic create stock --partitions 1 && echo other | jocko produce stock");
+  await tab.click("Replace topic");
+  await tab.see("the cluster has changed since the plan was made", "A topic named stock exists");
+  assert.ok(await isDisabled(tab, "Restore"));
+  assert.equal(await shell("jocko consume stock --exit"), "other\n");
+});
+
+test("a trim can be undone unless the backup excludes the topic", async (t) => {
+  await shell("jocko topic create scratch --config backup.enable=false");
+  const tab = await Tab.open(t, url);
+  for (const action of ["Trim", "Delete"]) {
+    await tab.go("topics/scratch");
+    await tab.click(action);
+    await tab.see("deleted permanently");
+  }
+  await tab.go("topics/stock");
+  await tab.click("Trim");
+  await tab.see("The next checkpoint of the backup saves these records");
+  await tab.fill({ "Delete records before": "The end", "Type stock to confirm": "stock" });
+  await tab.click("Trim records");
+  await tab.click("Backup");
+  await tab.seeRows("Waiting for the backup", [0, 1, 3], [["stock", "trimmed", "1"]]);
+
+  await jocko("backup checkpoint");
+  await tab.go("backup");
+  await tab.scope.getByRole("row").filter({ hasText: "untrimmed" }).getByRole("button").click();
+  await tab.fill({ Topic: "stock", "Restore as": "stock-untrimmed" });
+  await tab.seeRows("Plan", [0, 1], [["stock-untrimmed (from stock)", "planned"]]);
+  await tab.click("Restore");
+  await tab.see("The restore is complete");
+  assert.equal(await shell("jocko consume stock-untrimmed --exit"), "other\n");
+});
+
 test("a read-only console", async (t) => {
   const tab = await Tab.open(t, process.env.READ_ONLY_URL);
   await tab.click("Backup");
@@ -130,13 +204,16 @@ test("a read-only console", async (t) => {
 });
 
 test("a restore that fails", async (t) => {
-  await shell('jocko topic delete numbers && rm -r "${BUCKET:?}/records"');
+  await shell("jocko config set topic numbers retention.bytes=1GB --yes && jocko topic delete numbers");
+  await eventually(async () => assert.deepEqual((await jocko("backup status")).pending, []));
+  await shell('rm -r "${BUCKET:?}/records"');
   const tab = await Tab.open(t, url);
   await tab.go("backup");
   await tab.click("Restore numbers");
   await tab.seeRows("Plan", [0, 3], [["numbers", "120"]]);
   await tab.click("Restore");
   await tab.see("The restore has failed", "is missing", "--cancel");
+  assert.equal(await tab.scope.getByText("Retention is now unlimited").count(), 0);
   assert.deepEqual(await tab.check("backup-failed"), []);
 
   const overview = await Tab.open(t, url);
@@ -155,10 +232,11 @@ test("the bucket is unavailable", async (t) => {
 
   await shell('mv "${BUCKET:?}" "$BUCKET.moved" && touch "$BUCKET" && echo unsaved | jocko produce events');
   await deleteTopic(tab, "events");
-  await tab.see("The topic was deleted. The topic's last records or transactions could not be backed up");
-  await tab.see("does not exist", "could not be backed up");
+  await tab.see("The topic was deleted. The backup may not have its last records yet");
+  await tab.see("does not exist", "wait on the disks until the backup has them");
   await tab.check("backup-unsaved");
   await tab.click("Backup");
   await tab.see("Requests per month", "Deleted topics and checkpoints", "Retry");
+  await tab.seeRows("Waiting for the backup", [0, 1], [["events", "deleted"]]);
   await tab.check("backup-unavailable");
 });

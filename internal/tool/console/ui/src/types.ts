@@ -28,7 +28,7 @@ export interface GetRoutes {
   "topics/partitions": PartialResponse<Topic>;
   "topics/configs": ConfigView[];
   "topics/sizes": PartialResponse<TopicSizes>;
-  "topics/undo": DeletionUndo;
+  "topics/undo": UndoView;
   "records/describe": RecordView;
   "records/download": Blob;
   "schemas": SubjectList;
@@ -41,6 +41,7 @@ export interface GetRoutes {
   "mirrors": Mirror[];
   "backup": BackupView;
   "backup/contents": BackupContents;
+  "backup/unlimited": string[];
   "users": User[];
   "acls": ACLEntry[];
   "quotas": Quotas[];
@@ -81,6 +82,7 @@ export interface PostRoutes {
   "backup/plan-restore": { request: RestoreRequest; response: RestorePreview };
   "backup/restore": { request: RestoreRequest; response: RestorePlan };
   "backup/progress": { request: RestoredTopics; response: RestoreStatus[] };
+  "backup/cancel": { request: RestoredTopics; response: RestoredTopics };
   "users/set": { request: UserChange; response: GeneratedPassword };
   "users/delete": { request: UserDeletion; response: ChangeResult };
   "acls/create": { request: ACLEntry[]; response: ChangeResult };
@@ -220,6 +222,7 @@ export interface CheckpointView {
   number: Int64;
   time_ms: Int64;
   exact: boolean;
+  untrimmed: boolean;
 }
 
 export interface Cluster {
@@ -280,6 +283,8 @@ export interface DeletedTopic {
   partitions: number;
   offsets: Int64;
   size: Int64;
+  replaced: boolean;
+  restored_as: string[];
 }
 
 export interface Deletion {
@@ -291,10 +296,6 @@ export interface Deletion {
 export interface DeletionResult {
   warning?: string;
   undo?: string;
-}
-
-export interface DeletionUndo {
-  text: string;
 }
 
 export interface DiskView {
@@ -895,6 +896,12 @@ export interface RegisteredSchema {
   id: number;
 }
 
+export interface ReplacedTopic {
+  id: string;
+  offsets: Int64 | null;
+  doubt: string;
+}
+
 export interface ReplicaView {
   topic: string;
   partition: number;
@@ -940,6 +947,7 @@ export interface RestorePreview {
   streams_applications?: string[];
   name_taken: boolean;
   may_replace: boolean;
+  replaced: ReplacedTopic | null;
 }
 
 export interface RestoreRequest {
@@ -1242,6 +1250,12 @@ export interface TrimQuery {
 export interface UnavailablePartitions {
   partitions: number[];
   reason: string;
+}
+
+export interface UndoView {
+  deletion: string;
+  trim: string;
+  assured: boolean;
 }
 
 export interface User {

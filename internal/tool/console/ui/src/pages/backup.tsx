@@ -1,10 +1,32 @@
-import { useApi } from "../api";
-import { Badge, Card, Command, Empty, Load, Message, Name, Notice, Page, Stats, Table, useSearch } from "../components";
+import { get, post, useApi, usePoll } from "../api";
+import {
+  Badge,
+  Card,
+  Command,
+  Empty,
+  Load,
+  Message,
+  Name,
+  Notice,
+  Page,
+  Stats,
+  Table,
+  TopicLink,
+  useSearch,
+} from "../components";
 import { formatBytes, formatCount, formatDuration, formatTime } from "../format";
-import { ChangeButton } from "../forms";
+import { ChangeButton, ChangeForm, type ChangeProps } from "../forms";
 import { useMayChange } from "../permissions";
 import { href } from "../route";
-import type { BackupContents, BackupView, CheckpointView, DeletedTopic, Int64 } from "../types";
+import type {
+  BackupContents,
+  BackupView,
+  CheckpointView,
+  DeletedTopic,
+  Int64,
+  PendingTopic,
+  RestoreStatus,
+} from "../types";
 import { CompleteTime, Restores, State } from "./backup/parts";
 import { Restore } from "./backup/restore";
 
@@ -26,14 +48,21 @@ export function BackupSummary() {
 
 export function Backup() {
   const status = useApi("backup", 3000);
+  // This is requested again only after a restore, because a denial adds to the audit log.
+  const unlimited = usePoll(
+    JSON.stringify([status.data?.supported, status.data?.restores.map((r) => r.id)]),
+    0,
+    async (signal) => (status.data?.supported ? get("backup/unlimited", undefined, signal) : []),
+  );
   return (
     <Page title="Backup">
       <Load resource={status} needs="The backup needs DESCRIBE on the cluster.">
         {(b) => (
           <>
             {hasStatus(b) && <Status status={b} isStale={!!status.error} />}
+            <UnlimitedTopics topics={unlimited.data ?? []} />
             {b.state !== "off" ? (
-              <Contents />
+              <Contents changed={unlimited.reload} />
             ) : (
               <Card>
                 {b.supported ? (
@@ -53,6 +82,12 @@ export function Backup() {
 }
 
 function Status({ status: b, isStale, isSummary }: { status: BackupView; isStale: boolean; isSummary?: boolean }) {
+  const mayCancel = useMayChange("alter_cluster");
+  const cancel = (r: RestoreStatus) => (
+    <ChangeButton label="Cancel restore" subject={r.topic} class="small">
+      {(close) => <CancelRestore restore={r} close={close} />}
+    </ChangeButton>
+  );
   return (
     <Card title={isSummary ? "Backup" : "Status"} actions={<State state={isStale ? "unknown" : b.state} />}>
       {b.url && (
@@ -86,14 +121,101 @@ function Status({ status: b, isStale, isSummary }: { status: BackupView; isStale
           ]}
         />
       )}
-      <Restores restores={b.restores} />
+      <Pending topics={b.pending} />
+      <Restores restores={b.restores} action={mayCancel ? cancel : undefined} />
       <Command name="backup status" />
     </Card>
   );
 }
 
-function Contents() {
+/** Shows the records that clients have deleted and that the backup still lacks, or nothing if there are none. */
+function Pending({ topics }: { topics: PendingTopic[] }) {
+  if (topics.length === 0) return null;
+  return (
+    <>
+      <p>
+        <strong>These deleted records wait for the backup.</strong> They stay on the disks until the backup has them,
+        unless a disk needs the space, or the wait exceeds both a day and the backup's retention.
+      </p>
+      <Table
+        label="Waiting for the backup"
+        stacked
+        pageRows={10}
+        rows={topics}
+        id={(t) => t.id}
+        columns={[
+          { title: "Topic", sort: (t) => t.topic, cell: (t) => <Name text={t.topic} /> },
+          { title: "Reason", sort: (t) => t.reason, cell: (t) => t.reason },
+          { title: "Since (UTC)", sort: (t) => Number(t.since_ms), cell: (t) => formatTime(t.since_ms) },
+          // A deleted topic has no count until the first attempt to upload it has ended.
+          { title: "Offsets left", kind: "number", cell: (t) => formatCount(Number(t.offsets) > 0 ? t.offsets : null) },
+          topics.some((t) => t.problem) && {
+            title: "Problem",
+            wide: true,
+            cell: (t) => (
+              <span class="name">
+                <Message text={t.problem ?? ""} />
+              </span>
+            ),
+          },
+        ]}
+      />
+    </>
+  );
+}
+
+function CancelRestore({ restore, close }: { restore: RestoreStatus } & ChangeProps) {
+  async function apply(): Promise<void> {
+    await post("backup/cancel", { topics: [restore.topic] });
+  }
+  return (
+    <ChangeForm
+      title="Cancel the restore"
+      close={close}
+      destructive
+      apply={apply}
+      command={{ name: "backup restore", flags: { cancel: true, topic: restore.topic } }}
+    >
+      <p>
+        This stops the restore of <Name text={restore.topic} />, and deletes the incomplete copy.{" "}
+        {restore.replaced_id ? "The existing topic and the backup stay as they are." : "The backup stays as it is."}
+      </p>
+    </ChangeForm>
+  );
+}
+
+/** Shows the restored topics that have no retention limit, or nothing if there are none. */
+function UnlimitedTopics({ topics }: { topics: string[] }) {
+  if (topics.length === 0) return null;
+  return (
+    <Card title="Restored topics with unlimited retention">
+      <p class="muted">
+        A restore lifts the retention limits, so these topics grow until you set a limit. To see a topic's original
+        limits, choose Restore again beside the deleted topic or the checkpoint.
+      </p>
+      <Table
+        label="Unlimited retention"
+        pageRows={10}
+        rows={topics}
+        columns={[
+          { title: "Topic", cell: (topic) => <TopicLink topic={topic} /> },
+          {
+            title: "Retention",
+            cell: (topic) => <a href={href(["topics", topic, "configs"], { q: "retention" })}>no limit</a>,
+          },
+        ]}
+      />
+    </Card>
+  );
+}
+
+/** changed is called after a dialog that may have restored a topic, and on Refresh. */
+function Contents({ changed }: { changed(): void }) {
   const contents = useApi("backup/contents"); // This does not poll, because the controller reads the bucket for it.
+  function reload(): void {
+    contents.reload();
+    changed();
+  }
   if (!contents.data)
     return (
       <Card title="Deleted topics and checkpoints">
@@ -104,8 +226,8 @@ function Contents() {
     <Load resource={contents}>
       {(data) => (
         <>
-          <DeletedTopics contents={data} reload={contents.reload} />
-          <Checkpoints contents={data} reload={contents.reload} />
+          <DeletedTopics contents={data} reload={reload} />
+          <Checkpoints contents={data} reload={reload} />
         </>
       )}
     </Load>
@@ -165,11 +287,21 @@ function DeletedTopics({ contents, reload }: ContentsProps) {
           { title: "Partitions", kind: "number", cell: (t) => formatCount(t.partitions) },
           { title: "Offsets", kind: "number", sort: (t) => Number(t.offsets), cell: (t) => formatCount(t.offsets) },
           { title: "Size", kind: "number", sort: (t) => Number(t.size), cell: (t) => formatBytes(t.size) },
+          { title: "State", wide: true, cell: (t) => <DeletionState topic={t} /> },
           mayRestore && { title: "Actions", kind: "actions", cell: restore },
         ]}
       />
       <Command name="backup list" />
     </Card>
+  );
+}
+
+function DeletionState({ topic }: { topic: DeletedTopic }) {
+  return (
+    <>
+      {topic.replaced ? "replaced" : "deleted"}
+      {topic.restored_as.map((name, i) => [i === 0 ? ", restored as " : ", ", <TopicLink topic={name} />])}
+    </>
   );
 }
 
@@ -184,7 +316,8 @@ function Checkpoints({ contents, reload }: ContentsProps) {
     <Card title="Checkpoints" actions={<RefreshButton reload={reload} />}>
       <p class="muted">
         An exact checkpoint has all topics and group offsets as they were at one moment. A checkpoint is inexact if a
-        broker or an upload was late, and its plan names the affected topics.
+        broker or an upload was late, and its plan names the affected topics. An untrimmed checkpoint still has the
+        records that were trimmed shortly before it.
       </p>
       <Table
         label="Checkpoints"
@@ -199,7 +332,12 @@ function Checkpoints({ contents, reload }: ContentsProps) {
           {
             title: "Consistency",
             sort: (c) => +c.exact,
-            cell: (c) => <Badge tone={c.exact ? "good" : "warning"}>{c.exact ? "exact" : "inexact"}</Badge>,
+            cell: (c) => (
+              <>
+                <Badge tone={c.exact ? "good" : "warning"}>{c.exact ? "exact" : "inexact"}</Badge>{" "}
+                {c.untrimmed && <Badge tone="info">untrimmed</Badge>}
+              </>
+            ),
           },
           mayRestore && { title: "Actions", kind: "actions", cell: restore },
         ]}

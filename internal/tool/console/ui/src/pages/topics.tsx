@@ -43,6 +43,7 @@ import { TopicSubjects } from "./schemas";
 import { AddPartitions, EditConfig } from "./topics/alter";
 import { MovePartition } from "./topics/move";
 import { TrimRecords } from "./topics/trim";
+import { Undo } from "./topics/undo";
 
 /** The number of a topic's partitions in each condition. */
 type ConditionCounts = Record<string, number>;
@@ -472,7 +473,6 @@ function Configs({ topic, editable, changed }: { topic: string; editable: boolea
 
 /** Deletes a topic and leaves its page. If the controller warns, it calls warn instead, because the dialog closes with the topic. */
 function DeleteTopic({ topic, warn, close }: { topic: string; warn(result: DeletionResult): void } & ChangeProps) {
-  const undo = useApi("topics/undo", 0, { topic }).data?.text;
   async function apply() {
     const result = await post("topics/delete", { topic });
     if (result.warning) warn(result);
@@ -487,12 +487,8 @@ function DeleteTopic({ topic, warn, close }: { topic: string; warn(result: Delet
       command={{ name: "topic delete", args: [topic] }}
       apply={apply}
     >
-      <p>This {undo ? "deletes" : "permanently deletes"} the topic and all of its records.</p>
-      {undo && (
-        <p>
-          <Message text={undo} />
-        </p>
-      )}
+      <p>This deletes the topic and all of its records.</p>
+      <Undo topic={topic} of="deletion" />
     </ChangeForm>
   );
 }

@@ -1,4 +1,5 @@
 // The parts that the Backup page and the dialog of a restore share.
+import type { ComponentChildren } from "preact";
 import { Badge, Message, Name, Notice, Table, type Tone } from "../../components";
 import { formatBytes, formatCount, formatTime } from "../../format";
 import type { DeletedTopic, RestoredTopic, RestoreStatus } from "../../types";
@@ -6,6 +7,8 @@ import type { DeletedTopic, RestoredTopic, RestoreStatus } from "../../types";
 const tones: Record<string, Tone> = {
   ok: "good",
   restored: "good",
+  retrying: "warning",
+  unknown: "warning",
   failing: "critical",
   failed: "critical",
   canceled: "critical",
@@ -33,7 +36,13 @@ export function CompleteTime({ topic }: { topic: DeletedTopic | RestoredTopic })
 const maxProblems = 5;
 
 /** Shows the progress of restores and their first problems, or nothing if there are no restores. */
-export function Restores({ restores }: { restores: RestoreStatus[] }) {
+export function Restores({
+  restores,
+  action,
+}: {
+  restores: RestoreStatus[];
+  action?(r: RestoreStatus): ComponentChildren;
+}) {
   const problems = restores.flatMap((r) => r.problems ?? []);
   return (
     <>
@@ -57,6 +66,7 @@ export function Restores({ restores }: { restores: RestoreStatus[] }) {
             cell: (r) => `${formatCount(r.restored_offsets)} of ${formatCount(r.offsets)}`,
           },
           { title: "Size", kind: "number", cell: (r) => formatBytes(r.size) },
+          action !== undefined && { title: "Actions", kind: "actions", cell: action },
         ]}
       />
     </>

@@ -1,12 +1,19 @@
 // The dialog that plans a restore and begins it.
 import { useEffect, useState } from "preact/hooks";
-import { post, usePoll } from "../../api";
-import { Load, Name, Notice, Table } from "../../components";
+import { post, useApi, usePoll } from "../../api";
+import { Load, Message, Name, Notice, Table } from "../../components";
 import { formatBytes, formatCount, formatTime, plural } from "../../format";
 import { ChangeForm, Checkbox, Field, useForm, type ChangeProps } from "../../forms";
-import type { CheckpointView, DeletedTopic, RestorePlan, RestoreRequest } from "../../types";
+import type {
+  CheckpointView,
+  DeletedTopic,
+  ReplacedTopic,
+  RestoredTopic,
+  RestorePlan,
+  RestoreRequest,
+} from "../../types";
 import { CompleteTime, isChanged, Lines, listInexact, State } from "./parts";
-import { Progress } from "./progress";
+import { Progress, Retention } from "./progress";
 import { nameFields } from "./wording";
 
 /** A restore is either of a deleted topic, or from a checkpoint of the backup with the given ID. */
@@ -18,6 +25,8 @@ interface RestoreProps extends ChangeProps {
 
 /** Each plan makes the controller read the bucket, so a plan is requested only once the user has stopped typing. */
 const planDelayMs = 300;
+/** The pause before a plan that must wait is requested again. The controller delays each such plan too. */
+const earlyPlanDelayMs = 1000;
 
 function restoresAnything(plan: RestorePlan): boolean {
   return plan.topics.some(isChanged) || plan.acls + plan.quotas > 0;
@@ -37,11 +46,20 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
     new_name: !all && needsName ? name : "",
     replace: !all && form.replace,
     skip_existing: all && form.skipExisting,
+    discard_id: "",
   };
   const plan = usePoll(JSON.stringify(request), 0, async (signal) => {
     await new Promise((resolve) => setTimeout(resolve, planDelayMs));
     return post("backup/plan-restore", request, signal);
   });
+
+  useEffect(() => {
+    const timer = plan.data?.early ? setTimeout(plan.reload, earlyPlanDelayMs) : undefined;
+    return () => clearTimeout(timer);
+  }, [plan.data, plan.error]);
+  const preview = plan.data;
+  // The change may delete only the topic that the preview shows, however often it is sent.
+  const discardID = (request.replace && preview?.replaced?.id) || "";
 
   // The first plan for a checkpoint is that for all topics, which has the names to choose from.
   const [topics, setTopics] = useState<string[]>([]);
@@ -59,18 +77,18 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
   });
 
   async function apply() {
-    const begun = await post("backup/restore", request);
+    const begun = await post("backup/restore", { ...request, replace: discardID !== "", discard_id: discardID });
     const isAlreadyRestored = !restoresAnything(begun) && begun.topics.some((t) => t.result === "unchanged");
     if (isAlreadyRestored && !begun.blockers?.length)
       return <Notice tone="good">An earlier request has already restored this, so nothing more was changed.</Notice>;
     if (begun.blockers?.length || !restoresAnything(begun)) {
+      bind("replace").set(false); // The next plan may delete another topic, for which the user has given no consent.
       plan.reload();
       throw new Error("Nothing was restored, because the cluster has changed since the plan was made.");
     }
     return <Progress plan={begun} />;
   }
 
-  const preview = plan.data;
   return (
     <ChangeForm
       title={request.replace ? "Replace topic" : "Restore"}
@@ -90,6 +108,7 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
           at: checkpoint && request.checkpoint,
           as: request.new_name,
           replace: request.replace,
+          discard: preview?.replaced?.doubt && discardID,
           "skip-existing": request.skip_existing,
         },
       }}
@@ -113,12 +132,10 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
       {(request.replace || preview?.may_replace) && (
         <Checkbox label="Replace the existing topic" {...bind("replace")} />
       )}
-      {request.replace ? (
-        <p>
-          The existing topic <Name text={name} /> is backed up and then <strong>deleted</strong>. The restored topic
-          takes its place.
-        </p>
+      {preview?.replaced ? (
+        <Replaced name={name} topic={preview.replaced} />
       ) : (
+        !request.replace &&
         preview?.name_taken && (
           <p>
             A topic named <Name text={name} /> exists. Enter another name
@@ -131,7 +148,45 @@ export function Restore({ deleted, checkpoint, backupID, close }: RestoreProps) 
   );
 }
 
+/** Shows what a replacement deletes. */
+function Replaced({ name, topic }: { name: string; topic: ReplacedTopic }) {
+  const sizes = useApi("topics/sizes", 0, { topic: name });
+  const size = [
+    topic.offsets !== null && plural(topic.offsets, "offset"),
+    sizes.data && !sizes.incomplete && `${formatBytes(sizes.data.bytes)} on disk`,
+  ].filter(Boolean);
+  return (
+    <>
+      {topic.doubt && (
+        <Notice tone="warning">
+          <Message text={`Check that you mean to delete the existing topic: ${topic.doubt}.`} />
+        </Notice>
+      )}
+      <p>
+        {topic.offsets === null && "This replacement is already in progress. "}
+        When the restore is complete, the existing topic <Name text={name} />
+        {size.length > 0 && ` (${size.join(", ")})`} is <strong>deleted</strong>, with the records that it receives
+        until then. If the restore fails or you cancel it, the existing topic stays as it is.
+      </p>
+    </>
+  );
+}
+
+/** Shows again how to set the retention of the topics that an earlier request has restored, as long as they have no limit. */
+function EarlierRetention({ topics }: { topics: RestoredTopic[] }) {
+  const unlimited = new Set(useApi("backup/unlimited").data);
+  return <Retention topics={topics.filter((t) => unlimited.has(t.topic))} />;
+}
+
 function Plan({ plan }: { plan: RestorePlan }) {
+  if (plan.early)
+    return (
+      <>
+        <Lines title="Waiting for the backup" tone="warning" lines={plan.blockers} />
+        <p>The plan appears here when the backup has the last records of the deleted topic.</p>
+      </>
+    );
+  const unchanged = plan.topics.filter((t) => t.result === "unchanged");
   return (
     <>
       <Lines title="The restore cannot begin" tone="critical" lines={plan.blockers?.map(nameFields)} />
@@ -174,6 +229,7 @@ function Plan({ plan }: { plan: RestorePlan }) {
       )}
       <Lines title="ACLs" lines={plan.created_acls} />
       <Lines title="Notes" lines={plan.notes?.map(nameFields)} />
+      {unchanged.length > 0 && <EarlierRetention topics={unchanged} />}
     </>
   );
 }

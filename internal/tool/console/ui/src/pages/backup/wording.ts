@@ -1,6 +1,10 @@
 // The controller's sentences about a restore name the flags of jocko backup restore. The dialog has fields instead.
 
 const fieldsByFlag: [flag: RegExp, field: string][] = [
+  [
+    /--discard does not have the ID of the existing topic.*/,
+    "another topic has taken the name while the plan was made",
+  ],
   [/--as(?: NAME)?\b/g, "“Restore as”"],
   [/--replace\b/g, "“Replace the existing topic”"],
   [/--skip-existing\b/g, "“Skip the topics that exist” in a restore of all topics"],

@@ -4,6 +4,7 @@ import { Load, Message, Name, Notice, Table } from "../../components";
 import { formatCount, offsetPattern, parseCount, plural, toUTC } from "../../format";
 import { ChangeForm, Field, useForm, type ChangeProps } from "../../forms";
 import type { Trim } from "../../types";
+import { Undo } from "./undo";
 
 function countDeleted(trim: Trim): bigint {
   const count = BigInt(trim.before) - BigInt(trim.start);
@@ -110,9 +111,8 @@ export function TrimRecords({ topic, partitions, close }: { topic: string; parti
         )}
       </Load>
       {plan.data && plan.data.length > 0 && <Summary trims={trims} rejected={plan.data.filter((t) => t.error)} />}
-      <p>
-        The records are <strong>deleted permanently</strong>, even if a group has not read them.
-      </p>
+      <p>The records are deleted even if a group has not read them.</p>
+      <Undo topic={topic} of="trim" />
     </ChangeForm>
   );
 }
