@@ -8,10 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +23,7 @@ import (
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/test/ports"
+	"github.com/travisjeffery/jocko/test/s3server"
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
@@ -120,6 +124,54 @@ func TestWebConsoleBackup(t *testing.T) {
 	f.connect(newMigration(t).start(brokers.Jocko, options).Addr)
 	f.addNumbers()
 	f.runBrowser("backup.test.js", "CONSOLE_URL="+f.startConsole(), "READ_ONLY_URL="+f.startConsole("--read-only"), "BUCKET="+bucket)
+}
+
+// TestWebConsoleBucketFaults replaces, trims and deletes topics while an S3 server refuses requests, and while it hangs.
+func TestWebConsoleBucketFaults(t *testing.T) {
+	if os.Getenv(s3server.ProgramEnv) == "" {
+		t.Skipf("set %s to the path of SeaweedFS's program", s3server.ProgramEnv)
+	}
+	t.Parallel()
+	f := newConsoleFixture(t)
+	server := s3server.Run(t)
+	proxy := startFaultyProxy(t, server.Addr)
+	f.connect(newMigration(t).start(brokers.Jocko, brokers.Options{
+		Dir: t.TempDir(), Env: s3server.ReadWrite.Env(),
+		Config: map[string]string{"remote.storage.url": strings.Replace(server.URL("console"), server.Addr, proxy, 1)},
+	}).Addr)
+	f.runBrowser("bucket-faults.test.js", "CONSOLE_URL="+f.startConsole(), "FAULT_URL=http://"+proxy+"/fault")
+}
+
+// startFaultyProxy returns the address of a proxy for an S3 server. A request for /fault?kind=KIND&path=TEXT sets the fault, refuse or
+// hang, of the requests whose path contains the text. Any other kind ends the fault, and the requests that hang then continue.
+func startFaultyProxy(t *testing.T, serverAddr string) string {
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: serverAddr})
+	// The default handler would log each request that the broker has given up.
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	var fault atomic.Pointer[url.Values]
+	fault.Store(new(url.Values))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/fault" {
+			fault.Store(new(r.URL.Query()))
+			return
+		}
+		has := func(kind string) bool {
+			current := fault.Load()
+			return current.Get("kind") == kind && strings.Contains(r.URL.Path, current.Get("path"))
+		}
+		for has("hang") && r.Context().Err() == nil && t.Context().Err() == nil {
+			time.Sleep(20 * time.Millisecond)
+		}
+		if has("refuse") {
+			w.Header().Set("Content-Type", "application/xml")
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, "<Error><Code>AccessDenied</Code><Message>Access Denied.</Message></Error>")
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(proxy.Close)
+	return proxy.Listener.Addr().String()
 }
 
 // TestWebConsoleSingleSignOn logs in through oidc-provider, in a broker's console and in `jocko console`. The provider's
@@ -307,8 +359,8 @@ func (f *consoleFixture) addClients() {
 func (f *consoleFixture) startConsole(flags ...string) string {
 	d := startDaemon(f.t, "console", f.command("console --listen 127.0.0.1:0 "+strings.Join(flags, " ")))
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if _, url, ok := strings.Cut(d.text(), " is at "); ok {
-			return strings.TrimSpace(url)
+		if _, printed, ok := strings.Cut(d.text(), " is at "); ok {
+			return strings.TrimSpace(printed)
 		}
 	}
 	f.t.Fatal("jocko console did not start")
