@@ -12,16 +12,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// hiddenTopic names two topics in the fixtures from jocko.version 9 on: a deleted one, and a namesake whose only record is trimmed. The
-// bucket has neither record.
+// hiddenTopic names two topics in the fixtures from jocko.version 9 on: a deleted one, and a namesake whose first record is trimmed. The
+// bucket has no record of either.
 const hiddenTopic = "hidden"
 
 // fillHidden takes the bucket away, and returns the function that brings it back.
 func (b *broker) fillHidden(bucket string) (endOutage func()) {
 	must(b.t, os.Rename(bucket, bucket+".away"))
-	create := func(value string) {
+	create := func(first string) {
 		b.CreateTopic(hiddenTopic, 1)
-		must(b.t, b.client("admin").ProduceSync(b.ctx, &kgo.Record{Topic: hiddenTopic, Value: []byte(value)}).FirstErr())
+		records := []*kgo.Record{{Topic: hiddenTopic, Value: []byte(first)}, {Topic: hiddenTopic, Value: []byte("second")}}
+		must(b.t, b.client("admin").ProduceSync(b.ctx, records...).FirstErr())
 	}
 	create("deleted")
 	b.DeleteTopic(hiddenTopic)
@@ -31,7 +32,7 @@ func (b *broker) fillHidden(bucket string) (endOutage func()) {
 	return func() { must(b.t, os.Rename(bucket+".away", bucket)) }
 }
 
-// checkHidden restores both records of fillHidden.
+// checkHidden restores the hidden records of fillHidden.
 func (b *broker) checkHidden() {
 	listing, err := client.SendBackupOperation[*protocol.ListBackupResponse](b.ctx, b.admin, new(protocol.ListBackupRequest))
 	must(b.t, err)
@@ -48,8 +49,8 @@ func (b *broker) checkHidden() {
 				return err
 			}
 			records, err := b.read(restore.NewName, 0, kgo.ReadCommitted())
-			if err == nil && (len(records) != 1 || string(records[0].Value) != want) {
-				err = fmt.Errorf("%s has %d records, want only %q", restore.NewName, len(records), want)
+			if err == nil && (len(records) != 2 || string(records[0].Value) != want) {
+				err = fmt.Errorf("%s has %d records, want %q and another", restore.NewName, len(records), want)
 			}
 			return err
 		})
