@@ -21,10 +21,6 @@ import (
 )
 
 const (
-	// stallTimeout limits the time without progress. A limit on a whole request would fail on a slow link.
-	stallTimeout = 20 * time.Second
-	// drainTimeout is added for each MiB of an upload, because the socket's buffer hides its progress.
-	drainTimeout = 2 * time.Second
 	// roleTimeout limits a request for the credentials of a role. Outside a cloud, nothing may respond.
 	roleTimeout = 5 * time.Second
 
@@ -48,6 +44,7 @@ type s3Store struct {
 	credentials *credentials.Credentials
 	bucket      string
 	prefix      string // empty, or ends in a slash
+	link        link
 	uploads     uploadChecker
 	// encryption adds its headers to uploads, or is nil. A server rejects a download that has those headers.
 	encryption encrypt.ServerSide
@@ -178,27 +175,6 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 		return SettingsError{err}
 	}
 	return err
-}
-
-// A watchdog cancels a request that makes no progress.
-type watchdog struct {
-	timer   *time.Timer
-	timeout time.Duration
-	cancel  context.CancelCauseFunc
-}
-
-func startWatchdog(ctx context.Context, timeout time.Duration) (context.Context, watchdog) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(timeout, func() { cancel(NewTimeoutError(timeout)) })
-	return ctx, watchdog{timer, timeout, cancel}
-}
-
-func (w watchdog) pause()   { w.timer.Stop() }
-func (w watchdog) restart() { w.timer.Reset(w.timeout) }
-
-func (w watchdog) end() {
-	w.pause()
-	w.cancel(nil)
 }
 
 func (s *s3Store) List(ctx context.Context, dir, after string) iter.Seq2[Entry, error] {

@@ -93,7 +93,7 @@ func (s *s3Store) get(ctx context.Context, key string, options minio.GetObjectOp
 
 type download struct {
 	body     io.ReadCloser
-	watchdog watchdog
+	watchdog *watchdog
 	explain  func(error) error
 }
 

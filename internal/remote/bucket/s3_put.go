@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -55,8 +54,8 @@ func (s *s3Store) send(ctx context.Context, key string, size int64, open func() 
 	case checksumMD5:
 		contentMD5 = sent.formatHeader()
 	}
-	ctx, w := startWatchdog(ctx, stallTimeout+time.Duration(size>>20)*drainTimeout)
-	defer w.end()
+	ctx, w, end := s.link.watchUpload(ctx, size)
+	defer end()
 	body := &upload{open: open, watchdog: w, reader: open()}
 	response, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, body, size, contentMD5, "", options)
 	return response, cmp.Or(body.detach(), s.explain(ctx, "write to", err))
@@ -146,7 +145,7 @@ func (c *uploadChecker) learnFrom(response minio.UploadInfo, sent digest) {
 // An upload is a request body. Package http may still read it after the request has failed.
 type upload struct {
 	open     func() io.Reader
-	watchdog watchdog
+	watchdog *watchdog
 
 	mu     sync.Mutex
 	reader io.Reader // nil once detached
