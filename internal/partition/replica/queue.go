@@ -15,6 +15,10 @@ import (
 // disk-bound, and disks serve several requests at once.
 const workersPerDir = 8
 
+// renameWorkersPerDir replaces workersPerDir while logs are renamed. Each rename waits for a write of the directory's checkpoints, and
+// one write serves all renames that wait. The producers of a replaced topic pause for as long as all of those writes take.
+const renameWorkersPerDir = 128
+
 // queue reconciles partitions with the metadata, off the goroutine that applies it. Each log directory has its own
 // workers, so a stalled disk blocks only its own partitions. Targets for one partition are processed in order, and a
 // newer target replaces one that has not started.
@@ -53,6 +57,8 @@ type target struct {
 	end removalAction
 	// dirMissing reports that a log directory is offline and may contain the log.
 	dirMissing bool
+	// followsRename reports that the topic has just got another name, which its log may still need.
+	followsRename bool
 	// tried lists the log directories that had no space for the log.
 	tried []protocol.UUID
 }
@@ -159,7 +165,11 @@ func (q *queue) poolLocked(dir protocol.UUID) *workerPool {
 func (q *queue) enqueueLocked(p *Partition) {
 	w := q.poolLocked(p.job.dir)
 	w.waiting = append(w.waiting, p)
-	if w.workers < workersPerDir {
+	limit := workersPerDir
+	if t := p.job.pending; t.end == endRename || t.followsRename {
+		limit = renameWorkersPerDir
+	}
+	if w.workers < limit {
 		w.workers++
 		go q.work(w)
 	}

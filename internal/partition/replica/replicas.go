@@ -282,7 +282,7 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 	for i, mp := range mt.Partitions {
 		p := t.partitions[i]
 		assigned := mp.HasReplica(r.store.Self())
-		desired := &target{partition: mp, config: t.config, dirMissing: dirMissing}
+		desired := &target{partition: mp, config: t.config, dirMissing: dirMissing, followsRename: predecessors != nil}
 		switch {
 		case p == nil && assigned:
 			inheritsRecords := i < len(predecessors) && predecessors[i] != nil && predecessors[i].mayHaveRecords()
