@@ -79,6 +79,33 @@ func (r *backupRun) run(ctx context.Context, interval time.Duration, measure fun
 	return measure(ctx)
 }
 
+// withBackedUpCluster measures three brokers that back up to SeaweedFS, and write checkpoints only on request. It has no values for Kafka.
+func withBackedUpCluster(ctx context.Context, e *env, measure func(addr, bucketURL string) (values, error)) (values, error) {
+	if e.kind != brokers.Jocko {
+		return values{}, nil
+	}
+	if err := os.MkdirAll(e.dir, 0o700); err != nil {
+		return nil, err
+	}
+	server, err := s3server.New(e.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer server.Stop()
+	url := server.URL("bench")
+	cluster, err := brokers.StartCluster(ctx, brokers.Jocko, 3, brokers.Options{
+		Dir: filepath.Join(e.dir, "brokers"), Env: s3server.ReadWrite.Env(),
+		Config: map[string]string{"remote.storage.url": url, "backup.interval.ms": "3600000", "min.insync.replicas": "2"},
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range cluster {
+		defer b.Kill()
+	}
+	return measure(cluster[0].Addr, url)
+}
+
 func (r *backupRun) startProxy(target string) *httptest.Server {
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: target})
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -96,6 +123,9 @@ func (r *backupRun) startProxy(target string) *httptest.Server {
 		}
 		n, _ := io.CopyBuffer(struct{ io.Writer }{io.Discard}, req.Body, make([]byte, mib)) // the broker retries
 		r.discarded.Add(n)
+		// Without this proof, the broker would read the object back.
+		w.Header().Set(minio.ChecksumCRC32.Key(), req.Header.Get(minio.ChecksumCRC32.Key()))
+		w.Header().Set("ETag", "discarded")
 	}))
 }
 

@@ -8,7 +8,6 @@ import (
 	"math"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
 	store "github.com/travisjeffery/jocko/internal/remote/bucket"
-	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 	"github.com/travisjeffery/jocko/test/s3server"
 )
@@ -43,40 +41,19 @@ func (p period) overlaps(o period) bool { return p.from.Before(o.to) && o.from.B
 
 // backupCommits measures how long the checkpoints of three brokers delay EndTxn. It has no values for Kafka.
 func backupCommits(ctx context.Context, e *env) (values, error) {
-	if e.kind != brokers.Jocko {
-		return values{}, nil
-	}
-	if err := os.MkdirAll(e.dir, 0o700); err != nil {
-		return nil, err
-	}
-	server, err := s3server.New(e.dir)
-	if err != nil {
-		return nil, err
-	}
-	defer server.Stop()
-	url := server.URL("bench")
-	cluster, err := brokers.StartCluster(ctx, brokers.Jocko, 3, brokers.Options{
-		Dir: filepath.Join(e.dir, "brokers"), Env: s3server.ReadWrite.Env(),
-		Config: map[string]string{"remote.storage.url": url, "backup.interval.ms": "3600000", "min.insync.replicas": "2"},
+	return withBackedUpCluster(ctx, e, func(addr, url string) (values, error) {
+		commits, rounds, err := commitDuringCheckpoints(ctx, addr, e.topic, e.scaled(20))
+		if err != nil {
+			return nil, err
+		}
+		cuts, exact, err := readCuts(ctx, url, rounds[0].from)
+		if err != nil {
+			return nil, err
+		}
+		v := summarizeCommits(commits, rounds, cuts)
+		v["checkpoints"], v["exact checkpoints"] = float64(len(cuts)), float64(exact)
+		return v, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range cluster {
-		defer b.Kill()
-	}
-
-	commits, rounds, err := commitDuringCheckpoints(ctx, cluster[0].Addr, e.topic, e.scaled(20))
-	if err != nil {
-		return nil, err
-	}
-	cuts, exact, err := readCuts(ctx, url, rounds[0].from)
-	if err != nil {
-		return nil, err
-	}
-	v := summarizeCommits(commits, rounds, cuts)
-	v["checkpoints"], v["exact checkpoints"] = float64(len(cuts)), float64(exact)
-	return v, nil
 }
 
 // commitDuringCheckpoints writes checkpoints beside the load and the transactions. It returns the period of each EndTxn, and that of each

@@ -300,6 +300,12 @@ var workloads = []*workload{
 		ownBrokers: true, long: true, run: backupCommits, goals: []goal{lower("commit in cut max ms", 0, 0).atMost(100)},
 	},
 	{
+		name: "backup-undo", title: "delete backed-up topics, and replace them beside a producer, on three brokers (Jocko only)", placement: free,
+		ownBrokers: true, long: true, run: backupUndo, goals: []goal{
+			lower("small pause ms", 0, 0).atMost(2000), lower("large pause ms", 0, 0).atMost(2000), lower("wide pause ms", 0, 0).atMost(2000),
+		},
+	},
+	{
 		name: "tier-read", title: "read evicted records from SeaweedFS, with 50 ms for each request (Jocko only)", placement: free,
 		ownBrokers: true, long: true, run: tierRead(throttle.Unbounded), goals: tierGoals,
 	},
