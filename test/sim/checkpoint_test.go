@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/base/vfs"
@@ -173,6 +172,9 @@ func (f *checkpointFixture) restore(topic string, change protocol.RestoreTopicsR
 	name := fmt.Sprint("copy-", time.Now().UnixMilli())
 	change.Topics, change.NewName = []string{topic}, name
 	result, err := client.SendBackupOperation[*protocol.RestoreTopicsResponse](ctx, client.Wrap(f.wire), &change)
+	for deadline := time.Now().Add(2 * time.Minute); err == nil && result.IsEarly && time.Now().Before(deadline); {
+		result, err = client.SendBackupOperation[*protocol.RestoreTopicsResponse](ctx, client.Wrap(f.wire), &change)
+	}
 	chaos.Must(f.t, err)
 	if len(result.Blockers) > 0 {
 		f.t.Fatalf("%+v: %q", change, result.Blockers)
@@ -266,26 +268,30 @@ func TestSourcePositionIsNeverAheadOfItsRows(t *testing.T) {
 
 // Like Kafka Streams with a repartition topic, the application deletes its input right after it has committed the offset.
 func TestGroupKeepsTheInputThatItHasNotProcessed(t *testing.T) {
-	for _, isTiered := range []string{"false", "true"} {
-		t.Log("tiered:", isTiered)
+	// The records of a repartition topic are deleted at once, and those of another topic are hidden first.
+	for _, c := range []struct{ topic, isTiered string }{
+		{"input", "false"}, {"input", "true"}, {"input-repartition", "false"}, {"input-repartition", "true"},
+	} {
+		t.Logf("%+v", c)
 		withCheckpoints(t, func(f *checkpointFixture) {
 			const lag = 5
-			f.create("input", f.far, "remote.storage.enable="+isTiered)
+			f.create(c.topic, f.far, "remote.storage.enable="+c.isTiered)
 			f.create("output", f.near)
 			f.run(func(cl *kgo.Client, number int) error {
-				err := f.write(cl, "input", "", number)
+				err := f.write(cl, c.topic, "", number)
 				if done := number - lag; done > 0 {
-					err = errors.Join(err, f.write(cl, "output", "", done), f.adm.CommitAllOffsets(f.t.Context(), "application", offsetIn("input", done)))
-					deleted, deleteErr := f.adm.DeleteRecords(f.t.Context(), offsetIn("input", done))
+					err = errors.Join(err, f.write(cl, "output", "", done), f.adm.CommitAllOffsets(f.t.Context(), "application", offsetIn(c.topic, done)))
+					deleted, deleteErr := f.adm.DeleteRecords(f.t.Context(), offsetIn(c.topic, done))
 					err = errors.Join(err, deleteErr, deleted.Error())
 				}
 				return err
 			})
-			for _, c := range f.writeCheckpoints() {
-				at := protocol.RestoreTopicsRequest{Checkpoint: c.Checkpoint}
-				input, output := f.restore("input", at), f.restore("output", at)
+			for _, written := range f.writeCheckpoints() {
+				at := protocol.RestoreTopicsRequest{Checkpoint: written.Checkpoint}
+				input, output := f.restore(c.topic, at), f.restore("output", at)
 				if input.offset > output.last() || input.last() < output.last() {
-					f.t.Errorf("checkpoint %d resumes at %d with the input %v, but has %d outputs", c.Checkpoint, input.offset, input.values, output.last())
+					f.t.Errorf("checkpoint %d resumes at %d with the input %v, but has %d outputs",
+						written.Checkpoint, input.offset, input.values, output.last())
 				}
 			}
 		})
@@ -360,33 +366,15 @@ func TestDeletionDoesNotHangWithTheBucket(t *testing.T) {
 		f.create("orders", f.far)
 		chaos.Must(f.t, f.write(f.wire, "orders", "", 1))
 		f.bucket.setFaults(100*time.Hour, 0, 0)
-		f.adm.SetTimeoutMillis(10_000)
-		deleted, err := f.adm.DeleteTopic(f.t.Context(), "orders")
-		if err != nil || !strings.Contains(deleted.ErrMessage, "could not be backed up") {
-			f.t.Errorf("the deletion has the error %v and the message %q", err, deleted.ErrMessage)
-		}
-	})
-}
-
-func TestDeletionOutlastsTheTimeoutOfItsClient(t *testing.T) {
-	withCheckpoints(t, func(f *checkpointFixture) {
-		f.create("orders", f.far)
-		chaos.Must(f.t, f.write(f.wire, "orders", "", 1))
-		f.bucket.setFaults(time.Millisecond, 0, 0)
-		f.awaitCollection()
-		f.applications.Go(func() {
-			f.awaitCut()
-			f.bucket.setFaults(5*time.Second, 0, 0)
-		})
 		f.adm.SetTimeoutMillis(100)
-		if _, err := f.adm.DeleteTopic(f.t.Context(), "orders"); !errors.Is(err, kerr.RequestTimedOut) {
+		if _, err := f.adm.DeleteTopic(f.t.Context(), "orders"); err != nil {
 			f.t.Errorf("the deletion has the error %v", err)
 		}
-		time.Sleep(20 * time.Second)
-		f.bucket.heal()
+		time.Sleep(time.Minute)
 		if topics, err := f.adm.ListTopics(f.t.Context()); err != nil || topics.Has("orders") {
 			f.t.Errorf("the topics are %v (%v)", topics.Names(), err)
 		}
+		f.bucket.heal()
 		if got := f.restore("orders", protocol.RestoreTopicsRequest{}).values; !slices.Equal(got, []int{1}) {
 			f.t.Errorf("the restore has %v", got)
 		}
