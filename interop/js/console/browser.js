@@ -129,7 +129,8 @@ class Tab {
     const commands = await this.scope.locator(".command:not(details *) code").allTextContents();
     assert.notEqual(commands.length, 0);
     for (const command of commands) {
-      await shell(confirm ? command + " --yes" : command, env).catch((error) => {
+      // The advice of a finding, as on a slow disk, has no connection flags. It goes to JOCKO_BOOTSTRAP, which needs no credentials.
+      await shell(confirm ? command + " --yes" : command, command.includes("--bootstrap") ? env : {}).catch((error) => {
         if (!error.stderr.includes("the cluster needs attention")) throw error; // doctor's exit code
       });
     }
