@@ -318,6 +318,11 @@ func (t *truncation) truncateSegmentLocked(s *segment, c truncationPoint) (err e
 func (t *truncation) restartSegmentLocked(s *segment, next record.Offset) error {
 	l := t.log
 	l.setSegmentsLocked(slices.Clone(l.segments[:len(l.segments)-1]))
+	defer func() {
+		if len(l.segments) == 0 { // An error takes the log offline, but its readers still expect an active segment.
+			l.addSegmentLocked(next)
+		}
+	}()
 	if next != s.base {
 		if err := l.env.removeSegment(s, l.path); err != nil {
 			return err
