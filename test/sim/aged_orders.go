@@ -47,12 +47,19 @@ type orderLedger struct {
 	commits map[int]bool
 	// delivered has the orders that the share group has received.
 	delivered map[order]bool
+	// deliveredFirstHand has those that it has received from the topic to which they were written, as far as that is certain.
+	deliveredFirstHand map[order]bool
+	// restoredTo is the highest number that a restore may have copied into another topic.
+	restoredTo int
 	// trimmedTo is the highest number that a trim may have hidden from the share group.
 	trimmedTo int
 }
 
 func newOrderLedger() *orderLedger {
-	return &orderLedger{acknowledged: make(map[order]time.Time), commits: make(map[int]bool), delivered: make(map[order]bool)}
+	return &orderLedger{
+		acknowledged: make(map[order]time.Time), commits: make(map[int]bool),
+		delivered: make(map[order]bool), deliveredFirstHand: make(map[order]bool),
+	}
 }
 
 func (l *orderLedger) update(f func()) {
@@ -152,7 +159,7 @@ func (c *agedClients) consumeOrders(r *rand.Rand) {
 		cl := newClient(kgo.ShareGroup(ordersTopic.name), kgo.ShareMaxRecords(8), kgo.ShareMaxRecordsStrict())
 		for ctx.Err() == nil {
 			for _, rec := range cl.PollFetches(ctx).Records() {
-				l.update(func() { l.delivered[parseOrder(string(rec.Value))] = true })
+				l.noteDelivery(parseOrder(string(rec.Value)))
 				rec.Ack(kgo.AckAccept)
 			}
 			_ = cl.FlushAcks(ctx) // The records are then delivered again.
@@ -163,6 +170,15 @@ func (c *agedClients) consumeOrders(r *rand.Rand) {
 			wait(ctx, pause)
 		}
 	})
+}
+
+func (l *orderLedger) noteDelivery(o order) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.delivered[o] = true
+	if o.number > l.restoredTo {
+		l.deliveredFirstHand[o] = true
+	}
 }
 
 // readOrders returns what a read_committed consumer receives from a partition. It fails while a transaction is open there.
@@ -217,7 +233,8 @@ func (l *orderLedger) checkKept(kept map[order]bool) error {
 }
 
 // checkDelivered returns an error if the share group has skipped an order of a live partition. The group begins at the end of a new
-// topic, so it need not receive the orders before its first one. A restore must keep that position.
+// topic, so it need not receive the orders before its first one. A restore must keep that position. A delivery from a restored copy does
+// not show where the group began, because a restore of an earlier checkpoint can give the group an earlier position.
 func (l *orderLedger) checkDelivered(orders []order) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -226,7 +243,7 @@ func (l *orderLedger) checkDelivered(orders []order) error {
 		if hasBegun && !l.delivered[o] && o.number > l.trimmedTo {
 			return fmt.Errorf("the group has skipped %v", o)
 		}
-		hasBegun = hasBegun || l.delivered[o]
+		hasBegun = hasBegun || l.deliveredFirstHand[o]
 	}
 	return nil
 }

@@ -264,6 +264,8 @@ func (h *aged) beginRestore(req *protocol.RestoreTopicsRequest) (isAccepted bool
 
 // sendRestore returns nil after an error.
 func (h *aged) sendRestore(req *protocol.RestoreTopicsRequest) (resp *protocol.RestoreTopicsResponse) {
+	l := h.undo.ledger
+	l.update(func() { l.restoredTo = l.last })
 	err := h.run(fmt.Sprintf("restore %+v", req), func(_ context.Context, adm client.Client) (err error) {
 		ctx, cancel := context.WithTimeout(h.t.Context(), 30*time.Second)
 		defer cancel()
