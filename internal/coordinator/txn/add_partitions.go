@@ -61,9 +61,6 @@ func (m *StateMachine) addPartitions(id string, p Producer, partitions []Partiti
 	if err := t.check(p); err != nil {
 		return step[struct{}]{}, err
 	}
-	if err := t.checkNotReplaced(partitions...); err != nil && version >= 2 { // An earlier client learns of it from Verify.
-		return step[struct{}]{}, err
-	}
 	if t.state == Ongoing && t.hasPartitions(partitions) {
 		return step[struct{}]{}, nil
 	}
@@ -105,7 +102,7 @@ func (c *Coordinator) Verify(ctx context.Context, transactionalID string, p Prod
 		}
 		out := make([]error, len(partitions))
 		for i, part := range partitions {
-			if _, ok := t.partitions[part]; !ok || t.checkNotReplaced(part) != nil {
+			if _, ok := t.partitions[part]; !ok {
 				out[i] = protocol.ErrTransactionAbortable
 			}
 		}

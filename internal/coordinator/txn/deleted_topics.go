@@ -57,28 +57,24 @@ func (c *Coordinator) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	}
 }
 
-// noteReplaced keeps the open transactions that have records in replaced topics from continuing in the restored ones, which would then
-// have only a part of them. Such a transaction can still commit what it has written.
+// noteReplaced keeps the open transactions that have records in replaced topics from committing. Clients would otherwise see only the
+// part that such a transaction has written to other topics, or to the restored ones.
 func (m *StateMachine) noteReplaced(topics []string) {
 	for _, t := range m.byID {
 		if t.state != Ongoing {
 			continue
 		}
 		for p := range t.partitions {
-			if slices.Contains(topics, p.Topic) && !slices.Contains(t.replacedTopics, p.Topic) {
-				t.replacedTopics = append(t.replacedTopics, p.Topic)
-			}
+			t.hasLostRecords = t.hasLostRecords || slices.Contains(topics, p.Topic)
 		}
 	}
 }
 
-var errTopicReplaced = protocol.Reject(protocol.ErrTransactionAbortable,
-	"A restore has replaced the topic during this transaction. Abort the transaction, and repeat it.")
-
-// checkNotReplaced returns TRANSACTION_ABORTABLE if the transaction must not write to one of the partitions; see noteReplaced.
-func (t *transaction) checkNotReplaced(partitions ...Partition) error {
-	if slices.ContainsFunc(partitions, func(p Partition) bool { return slices.Contains(t.replacedTopics, p.Topic) }) {
-		return errTopicReplaced
+// rejectLostCommit returns the error for the commit of a transaction with hasLostRecords. A client of that transaction version then
+// aborts the transaction, and can begin another. Before version 2, some clients would take TRANSACTION_ABORTABLE for a fatal error.
+func rejectLostCommit(version int16) error {
+	if version >= 2 {
+		return protocol.ErrTransactionAbortable
 	}
-	return nil
+	return protocol.ErrUnknownProducerId
 }

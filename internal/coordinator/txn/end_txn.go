@@ -15,7 +15,7 @@ import (
 // with the returned epoch. A commit waits while a checkpoint of the backup holds it; see hold.go.
 //
 // It fails with INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, or an
-// error from coordinator.Do.
+// error from rejectLostCommit or coordinator.Do.
 func (c *Coordinator) EndTxn(ctx context.Context, transactionalID string, p Producer, commit bool,
 	version int16,
 ) (Producer, error) {
@@ -25,6 +25,9 @@ func (c *Coordinator) EndTxn(ctx context.Context, transactionalID string, p Prod
 		t := m.byID[transactionalID]
 		if t == nil {
 			return step[Producer]{}, protocol.ErrInvalidProducerIdMapping
+		}
+		if commit && t.hasLostRecords && t.producer == p {
+			return step[Producer]{}, rejectLostCommit(version)
 		}
 		if held := m.findHold(); held != nil && commit && t.state == Ongoing {
 			return step[Producer]{wait: held}, nil

@@ -79,7 +79,7 @@ func (m *StateMachine) onStateChange(t *transaction, before State) {
 		m.armTimeout(t)
 	case t.state != Ongoing && before == Ongoing:
 		m.sh.Cancel(timeoutKey(t.id))
-		t.replacedTopics = nil
+		t.hasLostRecords = false
 	}
 	if !t.state.preparing() {
 		t.wakeWaiters()

@@ -78,8 +78,8 @@ type transaction struct {
 
 	// done is closed when the markers are written. It is nil if there are no waiters.
 	done chan struct{}
-	// replacedTopics has the names of the topics that a restore has replaced since the open transaction wrote to them.
-	replacedTopics []string
+	// hasLostRecords means that a restore has replaced a topic since the open transaction wrote to it, so it must not commit.
+	hasLostRecords bool
 }
 
 // hasPartitions reports whether all partitions are part of the transaction.

@@ -100,7 +100,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		}
 	}
 	a, err := p.log.AppendLeader(v.Bytes, l.Epoch, commitlog.AppendOptions{
-		Origin: commitlog.OriginClient, Verified: o.Verified, MayOvertake: o.MayOvertake,
+		Origin: commitlog.OriginClient, Verified: o.Verified, MayOvertake: o.MayOvertake, HasPredecessor: p.config.Load().restoredMs != 0,
 	})
 	if err != nil {
 		p.checkLogFailureLocked()

@@ -25,6 +25,9 @@ type AppendOptions struct {
 	// MayOvertake reports that the producer may have yet to retry an earlier batch. If the log has no state that
 	// shows the producer's next sequence, it rejects the append with ErrOvertakes.
 	MayOvertake bool
+	// HasPredecessor reports that producers may have begun their sequences in the log of a topic that this one has replaced. A producer
+	// of which this log has only a marker may then start at any sequence, like an unknown one.
+	HasPredecessor bool
 }
 
 // ErrOvertakes rejects a batch for AppendOptions.MayOvertake. It is NOT_ENOUGH_REPLICAS, which every client retries.

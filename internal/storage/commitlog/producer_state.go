@@ -153,6 +153,11 @@ func (p *producer) checkSequence(epoch record.ProducerEpoch, first int32) error 
 	return nil
 }
 
+// continuesPredecessor reports whether the log cannot know a batch's sequence; see AppendOptions.HasPredecessor.
+func (p *producer) continuesPredecessor(b record.Batch, opt *AppendOptions) bool {
+	return opt.HasPredecessor && p.count == 0 && b.ProducerEpoch() == p.epoch && b.BaseSequence() != 0
+}
+
 // checkMarker validates a transaction marker. Since transaction version 2, each transaction has its own epoch and
 // its marker carries the next one. A retried marker finds no open transaction and is accepted.
 func (p *producer) checkMarker(epoch record.ProducerEpoch, m marker, txnVersion int16,
@@ -266,7 +271,11 @@ func (s *producerState) find(id record.ProducerID) *producer { return s.byID[id]
 func (s *producerState) prepare(b record.Batch, m marker, opt *AppendOptions) error {
 	p := s.pendingOf(b.ProducerID())
 	if !b.IsControl() {
-		if err := p.check(b, opt.Origin); err != nil {
+		origin := opt.Origin
+		if p.continuesPredecessor(b, opt) {
+			origin = OriginCoordinator
+		}
+		if err := p.check(b, origin); err != nil {
 			return err
 		}
 	} else if m.isMarker {

@@ -84,8 +84,10 @@ func (s *producerState) checkAppend(b *parsedBatch, opt *AppendOptions) error {
 			return err
 		}
 	}
-	if opt.MayOvertake && s.find(b.ProducerID()) == nil {
-		return ErrOvertakes
+	if opt.MayOvertake {
+		if p := s.find(b.ProducerID()); p == nil || p.continuesPredecessor(b.Batch, opt) {
+			return ErrOvertakes
+		}
 	}
 	b.marker.endsEarlierEpoch = opt.TransactionVersion >= 2
 	b.marker.sequence = opt.MarkerSequence
