@@ -91,7 +91,11 @@ func printPending(w io.Writer, pending []client.PendingTopic) error {
 	var rows [][]string
 	var problems []string
 	for _, t := range pending {
-		rows = append(rows, []string{t.Topic, t.ID, t.Reason, timeOrDash(t.SinceMs), fmt.Sprint(t.Offsets)})
+		left := "unknown"
+		if t.Offsets > 0 {
+			left = fmt.Sprint(t.Offsets)
+		}
+		rows = append(rows, []string{t.Topic, t.ID, t.Reason, timeOrDash(t.SinceMs), left})
 		if t.Problem != "" {
 			problems = append(problems, t.Topic+": "+t.Problem)
 		}

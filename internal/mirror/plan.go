@@ -187,7 +187,7 @@ func (p *planner) measureTopics(ctx context.Context, copies []*topicCopy) {
 
 func (p *planner) checkSpace(ctx context.Context) {
 	var err error
-	if p.Plan.AvailableBytes, err = topiccopy.MeasureSpace(ctx, p.img, p.Nodes); err != nil {
+	if p.Plan.AvailableBytes, err = topiccopy.MeasureSpace(ctx, p.img, p.Nodes, topiccopy.WholeLimit); err != nil {
 		p.note("%v", err)
 		return
 	}

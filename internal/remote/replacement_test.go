@@ -1,7 +1,6 @@
 package remote_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -10,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -63,6 +64,8 @@ func TestReplacementKeepsBothTopics(t *testing.T) {
 		replace := change{Topics: []string{"t"}, Replace: true}
 		s.expectText(s.plan(replace).Blockers, "someone has created the existing topic on purpose")
 		replace.DiscardedIds = []protocol.UUID{s.findTopicID("t")}
+		s.expectText(s.plan(replace).Notes, "the number of partitions changes from 3 to 1")
+		s.expectText(s.plan(replace).Notes, "lacks these configs of the existing one: max.message.bytes=5000")
 		s.duringOutage(func() {
 			_, err := s.try(replace)
 			s.expect(err != nil, "true")
@@ -222,6 +225,8 @@ func TestReplacementSparesATopicCreatedMeanwhile(t *testing.T) {
 		repair()
 		s.expect(s.read("t"), "[0:other]")
 		s.expectText(s.status().Restores[0].Problems, "deleted and created again during its restore")
+		s.expect([]any{s.status().Restores[0].State, s.listCauses()}, "[failed [restore-failing]]")
+		s.expect(s.readCopy("t", 0), "[0:a 1:b 2:bad]") // Another restore does not wait.
 		check(s.cancel("t"))
 		s.expect(s.read("t"), "[0:other]")
 	})
@@ -239,7 +244,11 @@ func TestTopicsOfOneRequestAreExchangedTogether(t *testing.T) {
 		s.produce("intact", "bad")
 
 		original := corruptObject(path)
-		s.do(change{Topics: []string{"damaged", "intact"}, Replace: true, Checkpoint: before})
+		both := change{Topics: []string{"damaged", "intact"}, Replace: true, Checkpoint: before}
+		s.do(both)
+		check(s.cancel("damaged"))
+		s.expect(s.status().Restores, "[]")
+		s.do(both)
 		time.Sleep(interval)
 		s.expect(s.read("intact"), "[0:a 1:bad]")
 		check(os.WriteFile(path, original, 0o600))
@@ -248,24 +257,70 @@ func TestTopicsOfOneRequestAreExchangedTogether(t *testing.T) {
 	}, rareCheckpoints)
 }
 
-func TestTransactionDoesNotStraddleAnExchange(t *testing.T) {
-	withStuckRollback(t, func(s *site, _ change, repair func()) {
-		replaced := s.findTopicID("t")
-		s.CreateTopic("other", 1)
-		committing := s.beginTransaction("t", "whole")
-		s.send(committing, "other", "whole")
-		continuing := s.beginTransaction("t", "first")
-		repair()
+// limitVersions also keeps topic IDs from a client, which would otherwise notice an exchange by itself.
+func limitVersions(endTxn, produce int16) kgo.Opt {
+	versions := kversion.Stable()
+	for key, version := range map[kmsg.Key]int16{kmsg.EndTxn: endTxn, kmsg.Produce: produce, kmsg.Metadata: 9} {
+		versions.SetMaxKeyVersion(key.Int16(), version)
+	}
+	return kgo.MaxVersions(versions)
+}
 
-		continuing.PurgeTopicsFromProducing("t")
-		err := continuing.ProduceSync(s.t.Context(), &kgo.Record{Topic: "t", Key: []byte("second")}).FirstErr()
-		s.expect(errors.Is(err, kerr.TransactionAbortable), "true")
-		s.abort(continuing)
-		check(committing.EndTransaction(s.t.Context(), kgo.TryCommit))
-		s.expect(s.read("t"), "[0:a 1:b]")
-		s.expect(s.read("other"), "[0:whole]")
-		s.expect(s.readCopy(replaced.String(), 0), "[0:a 1:b 2:bad 3:whole]")
+func TestTransactionThatSpansAnExchangeCannotCommit(t *testing.T) {
+	for want, versions := range map[error]kgo.Opt{kerr.TransactionAbortable: limitVersions(5, 12), kerr.UnknownProducerID: limitVersions(3, 10)} {
+		withStuckRollback(t, func(s *site, _ change, repair func()) {
+			replaced := s.findTopicID("t")
+			s.CreateTopic("other", 1)
+			unaffected := s.beginTransaction("other", "unaffected")
+			cl := s.newClient(kgo.TransactionalID("spanning"), kgo.TransactionTimeout(10*time.Minute), versions)
+			check(cl.BeginTransaction())
+			s.send(cl, "t", "debit")
+			repair()
+
+			s.send(cl, "other", "credit")
+			s.expectText(cl.EndTransaction(s.t.Context(), kgo.TryCommit), want.Error())
+			s.abort(cl)
+			check(unaffected.EndTransaction(s.t.Context(), kgo.TryCommit))
+			time.Sleep(time.Second) // The marker is written.
+			s.commit(cl, "other", "next")
+			s.expect(s.read("other"), "[0:unaffected 4:next]")
+			s.expect(s.readCopy(replaced.String(), 0), "[0:a 1:b 2:bad]")
+		})
+	}
+}
+
+// Before transaction version 2, a producer's sequence continues after a transaction, whose marker is all that the restored topic has of it.
+func TestProducerContinuesItsSequenceAfterAnExchange(t *testing.T) {
+	withStuckRollback(t, func(s *site, _ change, repair func()) {
+		cl := s.newClient(kgo.TransactionalID("x"), kgo.TransactionTimeout(10*time.Minute), limitVersions(3, 10))
+		check(cl.BeginTransaction())
+		s.send(cl, "t", "aborted")
+		repair()
+		s.abort(cl)
+		time.Sleep(time.Second)
+		s.commit(cl, "t", "next")
+		s.expect(s.read("t"), "[0:a 1:b 3:next]")
 	})
+}
+
+// Each rollback that the plan accepts must leave room for the replaced topic, which here waits for an open transaction.
+func TestReplacementDoesNotDisplaceTheReplacedTopic(t *testing.T) {
+	for count, fits := range map[int]bool{650: true, 760: false} {
+		withSite(t, 1, func(s *site) {
+			s.CreateTopic("t", 1)
+			s.expect(s.fill("t", count, time.Minute), fmt.Sprint(count))
+			rollback := change{Topics: []string{"t"}, Replace: true, Checkpoint: s.checkpoint()}
+			if !fits {
+				s.expect(s.plan(change{Topics: []string{"t"}, NewName: "copy"}).Blockers, "[]")
+				s.expectText(s.plan(rollback).Blockers, "does not fit")
+				return
+			}
+			s.beginTransaction("t", "open")
+			s.do(rollback)
+			time.Sleep(2 * time.Minute)
+			s.expect(s.listPending(), "[t:replaced]")
+		}, rareCheckpoints, jockotest.Config("log.dir.capacity.bytes", fmt.Sprint(smallDisk)))
+	}
 }
 
 func TestRepeatedRollbackByAgeDiscardsNothing(t *testing.T) {

@@ -83,13 +83,14 @@ func TestRestoreNamesTheCheckpointWithTrimmedRecords(t *testing.T) {
 		before := s.checkpoint()
 		s.produce("t", "b c")
 		s.trim("t", 2)
+		s.commitOffset("g", "t", 3)
 		earlier := change{Topics: []string{"t"}, NewName: "copy", Checkpoint: before}
 		s.expectText(s.plan(earlier).Notes, "`jocko backup checkpoint` writes one with all trimmed records")
 		untrimmed := s.saveTrims()
 		s.expectText(s.plan(earlier).Notes, fmt.Sprintf("--at %d has the trimmed records", untrimmed))
 		s.expect(must(s.tryCheckpoint()).UntrimmedCheckpoint, "0")
 
-		s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: untrimmed})
+		s.expectText(s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: untrimmed}).Notes, "move it back with `jocko group reset-offsets`")
 		s.expect(s.read("t"), "[0:a 1:b 2:c]")
 	}, rareCheckpoints)
 }

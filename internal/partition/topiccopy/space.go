@@ -13,8 +13,12 @@ import (
 // measureTimeout bounds the requests of MeasureSpace together.
 const measureTimeout = 3 * time.Second
 
-// MeasureSpace returns the bytes up to which the brokers accept new replicas. It returns -1 and an error if one does not respond.
-func MeasureSpace(ctx context.Context, img *metadata.Image, nodes rpc.Caller) (total int64, _ error) {
+// WholeLimit is the percentage for a copy that may use all of the space.
+const WholeLimit = 100
+
+// MeasureSpace returns the bytes that new replicas may add, until the logs reach a percentage of the size up to which the brokers accept
+// such replicas. It returns -1 and an error if a broker does not respond.
+func MeasureSpace(ctx context.Context, img *metadata.Image, nodes rpc.Caller, percent int64) (total int64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	for b := range img.DataBrokers() {
@@ -23,7 +27,7 @@ func MeasureSpace(ctx context.Context, img *metadata.Image, nodes rpc.Caller) (t
 			return -1, fmt.Errorf("the free space is unknown, because broker %d does not respond", b.ID)
 		}
 		usage := resp.Message.(*protocol.DescribeReplicaUsageResponse)
-		available := usage.CopyLimitBytes
+		available := usage.CopyLimitBytes - usage.CopyLimitBytes/100*(WholeLimit-percent)
 		for _, r := range usage.Replicas {
 			available -= r.Bytes
 		}

@@ -13,18 +13,32 @@ import (
 // A replacement takes the name of the existing topic in the same entry of the metadata log that deletes that topic, so no producer can
 // create the topic in between. The deletion is like any other: the topic's logs stay until the backup has them (decision 0086).
 
-// groupExchanges returns the complete replacements by request. It omits a request while another of its topics is still loading, because
-// the topics of an application must change together, or not at all.
-func groupExchanges(img *metadata.Image, complete []*protocol.RestoreRecord) map[protocol.UUID][]*protocol.RestoreRecord {
+// listReleasable returns the complete restores, without the replacements that cannot take their names yet. The replacements of one
+// request wait for each other, because the topics of an application must change together, or not at all.
+func (r *releaser) listReleasable(in *inspection) []*protocol.RestoreRecord {
+	isWaiting := make(map[protocol.UUID]bool) // by request
+	for hidden := range in.img.HiddenTopics() {
+		if hidden.State == protocol.HiddenReplacement && (!in.all(hidden.TopicId, isComplete) || r.opts.checkExchange(in.img, hidden) != nil) {
+			isWaiting[hidden.RequestId] = true
+		}
+	}
+	return slices.DeleteFunc(listLoading(in.img), func(restore *protocol.RestoreRecord) bool {
+		hidden := in.img.Hidden(restore.TopicId)
+		return !in.all(restore.TopicId, isComplete) || hidden != nil && isWaiting[hidden.RequestId]
+	})
+}
+
+// groupExchanges returns the replacements that are ready by request. It omits a request of which another topic is not ready.
+func groupExchanges(img *metadata.Image, ready []*protocol.RestoreRecord) map[protocol.UUID][]*protocol.RestoreRecord {
 	byRequest := make(map[protocol.UUID][]*protocol.RestoreRecord)
-	for _, restore := range complete {
+	for _, restore := range ready {
 		if hidden := img.Hidden(restore.TopicId); hidden != nil {
 			byRequest[hidden.RequestId] = append(byRequest[hidden.RequestId], restore)
 		}
 	}
 	for hidden := range img.HiddenTopics() {
-		isComplete := func(r *protocol.RestoreRecord) bool { return r.TopicId == hidden.TopicId }
-		if hidden.State == protocol.HiddenReplacement && !slices.ContainsFunc(byRequest[hidden.RequestId], isComplete) {
+		isReady := func(r *protocol.RestoreRecord) bool { return r.TopicId == hidden.TopicId }
+		if hidden.State == protocol.HiddenReplacement && !slices.ContainsFunc(byRequest[hidden.RequestId], isReady) {
 			delete(byRequest, hidden.RequestId)
 		}
 	}
@@ -45,6 +59,20 @@ func (r *releaser) exchangeComplete(ctx context.Context, in *inspection, complet
 	return firstErr
 }
 
+// checkExchange returns why a replacement cannot take its name until an operator acts.
+func (o *Options) checkExchange(img *metadata.Image, replacement *protocol.HiddenTopicRecord) error {
+	switch existing := img.Topic(replacement.Name); {
+	case existing == nil:
+	case existing.ID != replacement.ReplacedId:
+		return fmt.Errorf("topic %s was deleted and created again during its restore, and the new topic is not replaced: "+
+			"run %s, and start the restore again", replacement.Name, formatCancelCommand(replacement.Name))
+	case o.Backup.DecideDeletion(img, existing) == nil:
+		return fmt.Errorf("topic %s is no longer being backed up, so replacing it would lose its records: back it up again, or run %s",
+			replacement.Name, formatCancelCommand(replacement.Name))
+	}
+	return nil
+}
+
 // decideExchange returns the records that delete the topic which has a replacement's name, and give that name to the replacement.
 func (r *releaser) decideExchange(img *metadata.Image, replacement *protocol.HiddenTopicRecord) (records []metadata.Record, _ error) {
 	shown := &protocol.HiddenTopicRecord{TopicId: replacement.TopicId, State: protocol.HiddenNone, Name: replacement.Name}
@@ -52,29 +80,31 @@ func (r *releaser) decideExchange(img *metadata.Image, replacement *protocol.Hid
 	if existing == nil { // A client has deleted it meanwhile.
 		return []metadata.Record{shown}, nil
 	}
-	if existing.ID != replacement.ReplacedId {
-		return nil, fmt.Errorf("topic %s was deleted and created again during its restore, and the new topic is not replaced: "+
-			"run %s, and start the restore again", replacement.Name, formatCancelCommand(replacement.Name))
+	if err := r.opts.checkExchange(img, replacement); err != nil {
+		return nil, err
 	}
 	deleted := r.opts.Backup.DecideDeletion(img, existing)
-	if deleted == nil {
-		return nil, fmt.Errorf("topic %s is no longer being backed up, so replacing it would lose its records: back it up again, or run %s",
-			replacement.Name, formatCancelCommand(replacement.Name))
-	}
 	deleted.WasReplaced = true
 	return []metadata.Record{deleted, shown}, nil
 }
 
-// findFailedCompanion returns the name of another replacement of the same request that cannot continue without an operator, or "".
-func findFailedCompanion(in *inspection, topic metadata.TopicID) string {
+// findExchangeProblem returns why a complete replacement, or another of the same request, cannot continue without an operator. It returns
+// "" for any other topic.
+func (o *Options) findExchangeProblem(in *inspection, topic metadata.TopicID) string {
 	own := in.img.Hidden(topic)
 	if own == nil {
 		return ""
 	}
+	if err := o.checkExchange(in.img, own); err != nil {
+		return err.Error()
+	}
 	for other := range in.img.HiddenTopics() {
-		isCompanion := other.State == protocol.HiddenReplacement && other.RequestId == own.RequestId
-		if isCompanion && in.all(other.TopicId, hasEnded) && !in.all(other.TopicId, isComplete) {
-			return other.Name
+		if other.State != protocol.HiddenReplacement || other.RequestId != own.RequestId {
+			continue
+		}
+		hasFailed := in.all(other.TopicId, hasEnded) && !in.all(other.TopicId, isComplete)
+		if hasFailed || o.checkExchange(in.img, other) != nil {
+			return "the topic is replaced only together with " + other.Name + ", whose restore has failed"
 		}
 	}
 	return ""

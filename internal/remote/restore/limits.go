@@ -61,15 +61,35 @@ func (p *plan) checkSpace(ctx context.Context) {
 	for _, t := range p.listTargets(stateNew) {
 		required += t.estimateSpace() * int64(t.replicas)
 	}
-	available, err := topiccopy.MeasureSpace(ctx, p.img, p.opts.Nodes)
+	percent := int64(topiccopy.WholeLimit)
+	risk := "the disks may then fill up, or the brokers may delete other topics' records early"
+	if p.needsHiddenRecordsKept() {
+		percent = uncrowdedPercent
+		risk += ", or give up deleted and replaced records that the backup lacks"
+	}
+	available, err := topiccopy.MeasureSpace(ctx, p.img, p.opts.Nodes, percent)
 	sizes := fmt.Sprintf("the replicas need about %s, and the brokers can accept %s", config.HumanBytes(required), config.HumanBytes(max(available, 0)))
 	switch {
 	case err != nil:
 		p.note("%v", err)
 	case required > available && !p.req.IgnoreSpace:
-		p.response.Blockers = append(p.response.Blockers, "the restore does not fit: "+sizes+
-			"; --ignore-space restores anyway, but the disks may then fill up, or the brokers may delete other topics' records early")
+		p.response.Blockers = append(p.response.Blockers, "the restore does not fit: "+sizes+"; --ignore-space restores anyway, but "+risk)
 	case required > available:
 		p.note("the restore may fill the disks: %s", sizes)
 	}
+}
+
+// uncrowdedPercent is the part of the limit for new replicas up to which a disk always keeps hidden records. See diskmonitor's
+// crowdedPercent, which applies to a threshold of at least 95% of that limit.
+const uncrowdedPercent = 90
+
+// needsHiddenRecordsKept reports whether records wait for the backup on the disks, or will do so after the exchange.
+func (p *plan) needsHiddenRecordsKept() bool {
+	for range p.img.HiddenTopics() {
+		return true
+	}
+	for range p.img.HeldTrims() {
+		return true
+	}
+	return slices.ContainsFunc(p.targets, (*target).isReplacing)
 }

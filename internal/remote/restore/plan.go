@@ -213,6 +213,10 @@ func (p *plan) noteTrims(ctx context.Context) {
 	for _, t := range p.listTargets(stateNew) {
 		if count := t.version.Topic.TrimmedOffsets; count > 0 {
 			p.notes.Add(t.Name, "the topic includes "+formatOffsetCount(count)+" that had already been trimmed")
+			if t.GroupCount > 0 {
+				p.notes.Add(t.Name, "a group that kept running after the trim has skipped those records, and resumes after them: "+
+					"to let it read them, move it back with `jocko group reset-offsets` before you start it")
+			}
 		}
 		if p.restoresAll() {
 			continue

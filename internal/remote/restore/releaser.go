@@ -99,10 +99,7 @@ func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
 
 	var complete []*protocol.RestoreRecord
 	saved := make(map[metadata.TopicID]*archive.Topic)
-	for _, restore := range listLoading(in.img) {
-		if !in.all(restore.TopicId, isComplete) {
-			continue
-		}
+	for _, restore := range r.listReleasable(in) {
 		t, err := r.readTopic(ctx, restore)
 		if err == nil {
 			saved[restore.TopicId] = t

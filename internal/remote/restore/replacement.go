@@ -49,6 +49,7 @@ func (p *plan) planReplacement(in *inspection, t *target) {
 	for _, id := range remotemeta.ListPartitions(t.local) {
 		t.ReplacedOffsets += in.partitions[id].End - in.partitions[id].Start
 	}
+	p.noteRevertedSettings(t)
 	if doubt := p.findDoubt(in, t); doubt != "" {
 		t.DiscardableId = t.local.ID
 		p.blockers.Add(t.Name, fmt.Sprintf("%s. To delete the existing topic, which has %s, add --discard %s",
@@ -57,6 +58,23 @@ func (p *plan) planReplacement(in *inspection, t *target) {
 	}
 	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, which has %s, stays in use until the restore is complete, and is then deleted; "+
 		"`jocko backup restore --topic %s --as NAME` brings back its records", formatOffsetCount(t.ReplacedOffsets), t.local.ID))
+}
+
+// noteRevertedSettings names the settings of the local topic that its replacement lacks.
+func (p *plan) noteRevertedSettings(t *target) {
+	if count := len(t.local.Partitions); count != int(t.PartitionCount) {
+		p.notes.Add(t.Name, fmt.Sprintf("the number of partitions changes from %d to %d", count, t.PartitionCount))
+	}
+	var reverted []string
+	for name, value := range p.img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}) {
+		if value != t.configs[name] && value != t.version.Topic.Configs[name] {
+			reverted = append(reverted, name+"="+value)
+		}
+	}
+	if len(reverted) > 0 {
+		slices.Sort(reverted)
+		p.notes.Add(t.Name, "the restored topic lacks these configs of the existing one: "+strings.Join(reverted, ", "))
+	}
 }
 
 const (

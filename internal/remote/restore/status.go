@@ -17,7 +17,7 @@ import (
 func (r *Restorer) Describe(ctx context.Context, img *metadata.Image, topics []string) (restores []Status) {
 	in := r.inspector.inspectRestores(ctx, img)
 	for _, restore := range listLoading(img) {
-		restores = append(restores, describeRestore(in, restore))
+		restores = append(restores, describeRestore(r.opts, in, restore))
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		if t := img.Topic(name); t != nil && img.RestoreState(t.ID) == metadata.RestoreDone && img.Replacement(name) == nil {
@@ -28,7 +28,7 @@ func (r *Restorer) Describe(ctx context.Context, img *metadata.Image, topics []s
 	return restores
 }
 
-func describeRestore(in *inspection, r *protocol.RestoreRecord) Status {
+func describeRestore(opts *Options, in *inspection, r *protocol.RestoreRecord) Status {
 	t := in.img.TopicByID(r.TopicId)
 	s := Status{Topic: in.findName(t.ID), TopicId: t.ID, State: stateRestoring}
 	if replacement := in.img.Hidden(t.ID); replacement != nil {
@@ -49,9 +49,9 @@ func describeRestore(in *inspection, r *protocol.RestoreRecord) Status {
 	}
 	if in.all(t.ID, isComplete) {
 		problems.Add(s.Topic, in.releaseProblem)
-		if awaited := findFailedCompanion(in, t.ID); awaited != "" {
+		if problem := opts.findExchangeProblem(in, t.ID); problem != "" {
 			s.State = stateFailed
-			problems.Add(s.Topic, "the topic is replaced only together with "+awaited+", whose restore has failed")
+			problems.Add(s.Topic, problem)
 		}
 	} else if in.all(t.ID, hasEnded) {
 		s.State = stateFailed
@@ -65,6 +65,12 @@ func (r *Restorer) ListProblems() []string {
 	problems := health.Findings{}
 	for _, d := range r.downloader.listDownloads() {
 		problems.Add(remotemeta.PartitionName(d.topic, d.id.Partition), failure.Describe(d.findProblem()))
+	}
+	img := r.opts.Store.Image()
+	for hidden := range img.HiddenTopics() {
+		if hidden.State == protocol.HiddenReplacement {
+			problems.Add(hidden.Name, failure.Describe(r.opts.checkExchange(img, hidden)))
+		}
 	}
 	lines := problems.Lines()
 	lines = lines[:min(len(lines), failure.MaxLines)]

@@ -66,7 +66,7 @@ type PendingTopic struct {
 	ID      string `json:"id"`
 	Reason  string `json:"reason"` // deleted, replaced or trimmed
 	SinceMs int64  `json:"since_ms"`
-	Offsets int64  `json:"offsets"` // that wait; 0 for a deleted topic until the first attempt to upload it has ended
+	Offsets int64  `json:"offsets"` // that are known to wait; 0 does not mean that the backup has all records
 	Problem string `json:"problem,omitempty"`
 }
 
