@@ -4,7 +4,7 @@ package protocol
 
 // HideRecordsRequest is the request of API key 223, versions 0, flexible 0+.
 // A leader has the active controller commit the trims of backed-up partitions, whose records then stay until a checkpoint has them.
-// A broker whose disk is nearly full also reports the deleted topics whose logs it can no longer keep.
+// A broker whose disk is nearly full also reports the deleted topics that it cannot keep, and the trimmed ones that need a checkpoint.
 type HideRecordsRequest struct {
 	// The controller ignores a trim from another leader epoch than the partition's current one. See TrimRecord.
 	Trims            []HideRecordsRequestTrim // v0+
@@ -91,8 +91,7 @@ func (m *HideRecordsRequestTrim) decode(d *Decoder, _ int16) {
 
 // HideRecordsResponse is the response of API key 223, versions 0, flexible 0+.
 // The response is empty. The broker learns from the metadata log which trims were accepted.
-type HideRecordsResponse struct {
-}
+type HideRecordsResponse struct{}
 
 // Default sets every field to Kafka's default.
 func (m *HideRecordsResponse) Default() {

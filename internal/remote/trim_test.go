@@ -76,6 +76,27 @@ func TestReleasedTrimFreesTheDisks(t *testing.T) {
 	}, rareCheckpoints, fastRetention)
 }
 
+func TestLargeTrimIsSavedBeforeTheDiskNeedsItsSpace(t *testing.T) {
+	for trimmed, isSavedEarly := range map[int64]bool{800: true, 1: false} {
+		withSite(t, 1, func(s *site) {
+			s.checkpoint()
+			s.CreateTopic("t", 1)
+			s.CreateTopic("other", 1)
+			s.expect(s.fill("t", 800, time.Minute), "800")
+			s.trim("t", trimmed)
+			time.Sleep(time.Minute)
+			s.expect(s.listPending(), "[t:trimmed]")
+
+			s.expect(s.fill("other", 400, time.Minute), "400")
+			time.Sleep(time.Minute)
+			s.expect(len(s.listPending()) == 0, fmt.Sprint(isSavedEarly))
+			if isSavedEarly {
+				s.expect(len(s.readCopy("t", s.list().Checkpoints[1].Number)), "800")
+			}
+		}, rareCheckpoints, fastRetention, jockotest.Config("log.dir.capacity.bytes", fmt.Sprint(smallDisk)))
+	}
+}
+
 func TestRestoreNamesTheCheckpointWithTrimmedRecords(t *testing.T) {
 	withSite(t, 1, func(s *site) {
 		s.CreateTopic("t", 1)
@@ -90,7 +111,7 @@ func TestRestoreNamesTheCheckpointWithTrimmedRecords(t *testing.T) {
 		s.expectText(s.plan(earlier).Notes, fmt.Sprintf("--at %d has the trimmed records", untrimmed))
 		s.expect(must(s.tryCheckpoint()).UntrimmedCheckpoint, "0")
 
-		s.expectText(s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: untrimmed}).Notes, "move it back with `jocko group reset-offsets`")
+		s.expectText(s.do(change{Topics: []string{"t"}, Replace: true, Checkpoint: untrimmed}).Notes, "check g, and move such a group back")
 		s.expect(s.read("t"), "[0:a 1:b 2:c]")
 	}, rareCheckpoints)
 }

@@ -30,6 +30,8 @@ type Checkpointer struct {
 	recordsHidden timing.Signal
 	// hasRestoreEnded makes the next round begin at once.
 	hasRestoreEnded atomic.Bool
+	// hasUrgentTrims means that a disk is filling up while it keeps trimmed records.
+	hasUrgentTrims atomic.Bool
 	// waitingOperators counts the `jocko backup checkpoint` commands that wait for a round. While there is one, rounds are not
 	// deferred, and wait only briefly for uploads.
 	waitingOperators atomic.Int32
@@ -110,6 +112,7 @@ const (
 	roundAfterConfigChange  roundReason = "backup.interval.ms or backup.retention.ms has changed"
 	roundAfterCollection    roundReason = "a collection has found a change in the bucket's objects"
 	roundAfterRestore       roundReason = "a restore has ended"
+	roundForTrims           roundReason = "a disk with trimmed records is filling up"
 	roundAfterInterval      roundReason = "the interval has passed"
 )
 
@@ -147,6 +150,9 @@ func (c *Checkpointer) runSchedule(ctx context.Context) {
 	}
 }
 
+// minTrimRoundGap is the shortest time from the beginning of a round to that of a round for hasUrgentTrims.
+const minTrimRoundGap = 5 * time.Second
+
 // decideNextRound returns the time until the next round, which is not positive if the round is due, and the reason for that round.
 func (c *Checkpointer) decideNextRound(last scheduledRound) (wait time.Duration, reason roundReason) {
 	_, lastErr := c.failure.Get()
@@ -157,6 +163,8 @@ func (c *Checkpointer) decideNextRound(last scheduledRound) (wait time.Duration,
 		return 0, roundAfterCollection
 	case c.hasRestoreEnded.Load() && lastErr == nil:
 		return 0, roundAfterRestore
+	case c.hasUrgentTrims.Load() && lastErr == nil && !last.needsRetry:
+		return min(minTrimRoundGap, c.opts.interval()) - time.Since(last.beganAt), roundForTrims
 	case last.needsRetry:
 		return min(last.retryDelay, c.opts.interval()) - time.Since(last.beganAt), roundRetry
 	case lastErr != nil: // The last scheduled round succeeded, so this error is from an operator's round.
@@ -176,6 +184,7 @@ func (c *Checkpointer) takeCheckpoint(ctx context.Context) (*round, error) {
 
 	c.collector.needsRound.Store(false)
 	c.hasRestoreEnded.Store(false)
+	c.hasUrgentTrims.Store(false)
 	r := c.newRound()
 	c.current.Store(r)
 	defer c.current.Store(nil)

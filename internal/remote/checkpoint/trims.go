@@ -37,7 +37,8 @@ func (c *Checkpointer) HideRecords(ctx context.Context, trims []protocol.HideRec
 	return c.sendHideRecords(ctx, &protocol.HideRecordsRequest{Trims: trims})
 }
 
-// ReportCrowding tells the active controller that a disk needs the space of deleted topics. It fails like HideRecords.
+// ReportCrowding tells the active controller that a disk needs the space of deleted topics, or will need that of trimmed ones. It fails
+// like HideRecords.
 func (c *Checkpointer) ReportCrowding(ctx context.Context, topics []metadata.TopicID) error {
 	return c.sendHideRecords(ctx, &protocol.HideRecordsRequest{CrowdingTopicIds: topics})
 }
@@ -69,6 +70,10 @@ func (c *Checkpointer) handleHideRecords(ctx context.Context, _ metadata.BrokerI
 	})
 	if err != nil {
 		return nil, err
+	}
+	isLive := func(id metadata.TopicID) bool { return c.opts.Store.Image().Visible().TopicByID(id) != nil }
+	if slices.ContainsFunc(req.CrowdingTopicIds, isLive) {
+		c.hasUrgentTrims.Store(true)
 	}
 	// If a request has a partition twice, the higher offset must come last.
 	slices.SortStableFunc(req.Trims, func(a, b protocol.HideRecordsRequestTrim) int { return cmp.Compare(a.Start, b.Start) })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/remote/archive"
+	"github.com/travisjeffery/jocko/internal/remote/failure"
 )
 
 // A plan is what the controller decides for one request to restore. The whole request is checked first, without changing anything.
@@ -214,8 +216,10 @@ func (p *plan) noteTrims(ctx context.Context) {
 		if count := t.version.Topic.TrimmedOffsets; count > 0 {
 			p.notes.Add(t.Name, "the topic includes "+formatOffsetCount(count)+" that had already been trimmed")
 			if t.GroupCount > 0 {
-				p.notes.Add(t.Name, "a group that kept running after the trim has skipped those records, and resumes after them: "+
-					"to let it read them, move it back with `jocko group reset-offsets` before you start it")
+				saved := t.version.Topic
+				groups := slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(saved.Groups)), maps.Keys(saved.ShareGroups))))
+				p.notes.Add(t.Name, "a group that kept running after the trim has skipped the trimmed records: check "+
+					health.Abbreviate(groups, failure.MaxLines)+", and move such a group back with `jocko group reset-offsets` before you start it")
 			}
 		}
 		if p.restoresAll() {

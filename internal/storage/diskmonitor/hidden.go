@@ -14,20 +14,47 @@ import (
 // before the broker throttles producers, or deletes live records early.
 const crowdedPercent = 95
 
-// isCrowded reports whether the logs on a disk, with what their replicas have left to copy, come near its limits.
-func (s *snapshot) isCrowded(disk int) bool {
+// fillingPercent is the part of that threshold from which large trims do not wait for the next scheduled checkpoint.
+const fillingPercent = 70
+
+// exceeds reports whether the logs on a disk, with what their replicas have left to copy, reach a part of retention.Thresholds.Pressure.
+func (s *snapshot) exceeds(disk int, percent int64) bool {
 	d := s.disks[disk]
-	return d.NoInodes || d.size+s.sumLag(disk) >= d.model.Thresholds().Pressure()/100*crowdedPercent
+	return d.NoInodes || d.size+s.sumLag(disk) >= d.model.Thresholds().Pressure()/100*percent
 }
 
-// releaseHidden deletes the trimmed records on crowded disks, and has the controller remove the deleted topics that have logs there. It
-// reports whether it has deleted records.
+// listUrgentTrims returns the topics with trimmed records that wait for a checkpoint, on the disks that fill up. It omits a disk on which
+// those records take under 1% of the space, or an application that trims all the time would cause a checkpoint after each trim.
+func (s *snapshot) listUrgentTrims() (urgent []metadata.TopicID) {
+	topics := make([][]metadata.TopicID, len(s.disks))
+	bytes := make([]float64, len(s.disks))
+	for i, l := range s.logs {
+		trim := s.image.Trim(l.topicID, l.TP().Partition)
+		if trim == nil || trim.ReleasedTo >= trim.Start {
+			continue
+		}
+		if start, end := int64(l.Start()), int64(l.End()); start < trim.Start && start < end {
+			disk := s.state.Logs[i].Disk
+			topics[disk] = append(topics[disk], l.topicID)
+			bytes[disk] += float64(l.usage.Bytes) * float64(trim.Start-start) / float64(end-start)
+		}
+	}
+	for i, d := range s.disks {
+		if len(topics[i]) > 0 && s.exceeds(i, fillingPercent) && bytes[i] >= float64(d.model.Thresholds().Pressure()/100) {
+			urgent = append(urgent, topics[i]...)
+		}
+	}
+	return urgent
+}
+
+// releaseHidden deletes the trimmed records on crowded disks, and has the controller remove the deleted topics that have logs there. Before
+// then, it has the controller save the trimmed records. It reports whether it has deleted records.
 func (m *Monitor) releaseHidden(ctx context.Context, s *snapshot) bool {
-	var topics []metadata.TopicID
+	topics := s.listUrgentTrims()
 	var trimmed []*commitlog.Log
 	isCrowded := make([]bool, len(s.disks))
 	for i := range s.disks {
-		isCrowded[i] = s.isCrowded(i)
+		isCrowded[i] = s.exceeds(i, crowdedPercent)
 	}
 	for i, l := range s.logs {
 		if !isCrowded[s.state.Logs[i].Disk] {

@@ -38,7 +38,7 @@ type Options struct {
 	Broker   func(*metadata.Image) *config.Broker // returns the broker configs in effect
 	Now      func() time.Time                     // wall clock
 	Logger   *slog.Logger
-	// ReportCrowding tells the controller that a disk needs the space of deleted topics.
+	// ReportCrowding tells the controller that a disk needs the space of deleted topics, or will need that of trimmed ones.
 	ReportCrowding func(context.Context, []metadata.TopicID) error
 }
 
