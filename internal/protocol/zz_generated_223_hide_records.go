@@ -91,7 +91,8 @@ func (m *HideRecordsRequestTrim) decode(d *Decoder, _ int16) {
 
 // HideRecordsResponse is the response of API key 223, versions 0, flexible 0+.
 // The response is empty. The broker learns from the metadata log which trims were accepted.
-type HideRecordsResponse struct{}
+type HideRecordsResponse struct {
+}
 
 // Default sets every field to Kafka's default.
 func (m *HideRecordsResponse) Default() {
