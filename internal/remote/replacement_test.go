@@ -186,6 +186,17 @@ func TestFailedReplacementLeavesTheTopicAsItWas(t *testing.T) {
 	}, jockotest.Dir(t.TempDir()))
 }
 
+func TestFailedRestoreRepairsTheBackupOfALiveTopic(t *testing.T) {
+	withStuckRollback(t, func(s *site, rollback change, _ func()) {
+		rollback.AcceptLoss = true
+		s.expectText(s.plan(rollback).Notes, "even if it lacks most or all of its records")
+		check(s.cancel("t"))
+		time.Sleep(interval)
+		s.expect(s.status().State, "ok")
+		s.expect(s.readCopy("t", 0), "[0:a 1:b 2:bad]")
+	})
+}
+
 func TestReplacementContinuesAfterARestart(t *testing.T) {
 	withStuckRollback(t, func(s *site, rollback change, repair func()) {
 		replaced := s.findTopicID("t")

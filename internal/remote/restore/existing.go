@@ -78,6 +78,7 @@ func (p *plan) resume(t *target) bool {
 	switch {
 	case t.loading != nil:
 		t.State, t.ReplacedId = stateResumed, p.img.Hidden(t.loading.ID).ReplacedId
+		p.noteDeletion(t, "the existing topic")
 	case isLoading:
 		t.State = stateResumed
 	case t.mayReplace:

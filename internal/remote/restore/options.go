@@ -55,4 +55,5 @@ type Controller interface {
 type Backup interface {
 	DecideDeletion(*metadata.Image, *metadata.Topic) *protocol.HiddenTopicRecord
 	NoteRestore()
+	CheckOffset(context.Context, remotemeta.PartitionID, int64) error
 }

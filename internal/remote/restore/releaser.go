@@ -41,6 +41,8 @@ type checkpointID struct {
 // run polls the restores until ctx ends, and sleeps while there are none. On a node that is not the active controller, it only waits to
 // take over.
 func (r *releaser) run(ctx context.Context) {
+	damage := &damageReporter{opts: r.opts, reported: make(map[remotemeta.PartitionID]int64)}
+	defer damage.checks.Wait()
 	var backoff time.Duration
 	for ctx.Err() == nil {
 		img := r.opts.Store.Image()
@@ -48,7 +50,10 @@ func (r *releaser) run(ctx context.Context) {
 		var err error
 		isController := r.opts.ActiveController() == r.opts.Store.Self()
 		if hasRestores && isController {
-			err = cmp.Or(r.cancelReservations(ctx), r.releaseComplete(ctx))
+			err = r.cancelReservations(ctx)
+			in := r.inspector.inspectRestores(ctx, r.opts.Store.Image())
+			damage.report(ctx, in)
+			err = cmp.Or(err, r.releaseComplete(ctx, in))
 		} else {
 			clear(r.cache)
 		}
@@ -87,8 +92,7 @@ func (r *releaser) cancelReservations(ctx context.Context) error {
 
 // releaseComplete releases the topics whose partitions are all complete. A checkpoint that cannot be read holds back only
 // its own topics.
-func (r *releaser) releaseComplete(ctx context.Context) (firstErr error) {
-	in := r.inspector.inspectRestores(ctx, r.opts.Store.Image())
+func (r *releaser) releaseComplete(ctx context.Context, in *inspection) (firstErr error) {
 	// Consumers could not decode the other topics without the schemas, so those topics wait. They do not wait for schemas that have
 	// stopped at a corrupt object, which could take forever.
 	schemas := in.img.Topic(registry.Topic)

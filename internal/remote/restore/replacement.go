@@ -34,7 +34,8 @@ func (p *plan) findReplacementObstacle(t *target) string {
 	case !config.DeleteTopicEnable.In(p.opts.Config(p.img)):
 		return "the existing topic cannot be replaced, because " + config.DeleteTopicEnable.Name + " is false"
 	case p.opts.Backup.DecideDeletion(p.img, t.local) == nil:
-		return "the existing topic is not being backed up, so replacing it would lose its records: restore under another name with --as"
+		return "the existing topic is not being backed up, so replacing it would lose its records: set " + config.BackupEnable.Name +
+			"=true on it, or restore under another name with --as"
 	case !controller.CanHideRecords(p.img):
 		return "a topic can be replaced only after every node has been upgraded: finish the upgrade, or restore under another name with --as"
 	case t.version.Topic.ID.UUID == t.local.ID && !p.hasPointInTime():
@@ -56,8 +57,17 @@ func (p *plan) planReplacement(in *inspection, t *target) {
 			doubt, formatOffsetCount(t.ReplacedOffsets), t.local.ID))
 		return
 	}
-	p.notes.Add(t.Name, fmt.Sprintf("the existing topic, which has %s, stays in use until the restore is complete, and is then deleted; "+
-		"`jocko backup restore --topic %s --as NAME` brings back its records", formatOffsetCount(t.ReplacedOffsets), t.local.ID))
+	p.noteDeletion(t, "the existing topic, which has "+formatOffsetCount(t.ReplacedOffsets)+",")
+}
+
+// noteDeletion says what happens to the topic that a target replaces. subject names that topic.
+func (p *plan) noteDeletion(t *target, subject string) {
+	p.notes.Add(t.Name, fmt.Sprintf("%s stays in use until the restore is complete, and is then deleted; "+
+		"`jocko backup restore --topic %s --as NAME` brings back its records", subject, t.ReplacedId))
+	if p.req.AcceptLoss {
+		p.notes.Add(t.Name, "with --accept-loss, the restored topic takes the place of the existing one even if it lacks most or all of its "+
+			"records: to check it first, cancel any running restore, and restore with --as")
+	}
 }
 
 // noteRevertedSettings names the settings of the local topic that its replacement lacks.

@@ -187,8 +187,8 @@ func (p *plan) chooseVersion(versions []archive.TopicVersion) archive.TopicVersi
 	}
 	for i, v := range versions {
 		if offsets, _ := v.Topic.Size(); i != chosen && offsets > 0 {
-			p.notes.Add(v.Topic.Name, fmt.Sprintf("another topic of that name had %d offsets at %s; --topic %s selects it",
-				offsets, archive.FormatSeconds(v.Checkpoint.Name.Time.UnixMilli()), v.Topic.ID))
+			p.notes.Add(v.Topic.Name, fmt.Sprintf("another topic of that name had %s at %s; --topic %s selects it",
+				formatOffsetCount(offsets), archive.FormatSeconds(v.Checkpoint.Name.Time.UnixMilli()), v.Topic.ID))
 		}
 	}
 	return versions[chosen]

@@ -186,6 +186,8 @@ func DescribeUndo(ctx context.Context, adm Client, topics []string) map[string]U
 			u.Expected = opening + " all records."
 		} else if s.TopicsCompleteMs[i] > 0 {
 			u.Expected += " Any later records wait on the disks until the backup has them, unless a disk needs the space."
+		} else if s.Problem != "" {
+			u.Expected += " If the backup includes that topic, its records wait on the disks until the backup has them."
 		}
 		undos[topic] = u
 	}
