@@ -30,8 +30,8 @@ import (
 // of its unsynced data. Every second time, all brokers lose power at once, inside each of outageActivities in turn.
 //
 // With the default settings, every acknowledged record must survive. With write.caching=true, that holds only if fewer than
-// min.insync.replicas brokers lose power at once, and otherwise records that are on no disk may be lost. All replicas must end
-// up identical.
+// min.insync.replicas brokers lose power at once, and otherwise for the records that are on a majority of the disks. All replicas
+// must end up identical.
 func TestClusterPowerLossCampaign(t *testing.T) {
 	each := 2 * len(outageActivities)
 	for seed, left := *chaos.SeedFlag, cmp.Or(*chaos.KillsFlag, tier.Size(2, 3*each)); left > 0; seed, left = seed+1, left-each {
@@ -269,7 +269,9 @@ func (p *ackTracker) forget(survivor *Machine) {
 	}
 }
 
-// forgetCached drops the acknowledged records of cachedTopic that are on no disk. All machines must be down.
+// forgetCached drops the acknowledged records of cachedTopic that the next leader election may not find. All machines must be down.
+// The election waits for as few as min.insync.replicas brokers, which here are a majority, and not for those that return later (decision
+// 0022). So it is sure to find only the records that are on the disks of a majority.
 func (p *ackTracker) forgetCached() {
 	for partition := range int32(trackedPartitions) {
 		var logs [][]string
@@ -277,7 +279,13 @@ func (p *ackTracker) forgetCached() {
 			logs = append(logs, m.records(cachedTopic, partition))
 		}
 		p.forgetIf(cachedTopic, partition, func(offset int64, value string) bool {
-			return !slices.ContainsFunc(logs, func(log []string) bool { return offset < int64(len(log)) && log[offset] == value })
+			copies := 0
+			for _, log := range logs {
+				if offset < int64(len(log)) && log[offset] == value {
+					copies++
+				}
+			}
+			return copies <= len(logs)/2
 		})
 	}
 }
@@ -289,7 +297,7 @@ func (p *ackTracker) forgetIf(topic string, partition int32, isGone func(offset 
 	maps.DeleteFunc(p.at, func(at position, value string) bool {
 		return at.topic == topic && at.partition == partition && isGone(at.offset, value)
 	})
-	p.c.Note("%d acknowledged records of %s-%d are on no disk", before-len(p.at), topic, partition)
+	p.c.Note("%d acknowledged records of %s-%d may be lost", before-len(p.at), topic, partition)
 }
 
 // check stops the load and verifies the acknowledged records on all disks.
