@@ -36,7 +36,7 @@ func TestRestoreUsesTheDefaultsOfABroker(t *testing.T) {
 		ctx, adm := t.Context(), kadm.NewClient(wire)
 
 		c.createFilled("t", 1, 1, 0)
-		_, err := client.SendBackupOperation[*protocol.CheckpointBackupResponse](ctx, client.Wrap(wire), new(protocol.CheckpointBackupRequest))
+		saved, err := client.SendBackupOperation[*protocol.CheckpointBackupResponse](ctx, client.Wrap(wire), new(protocol.CheckpointBackupRequest))
 		chaos.Must(t, err)
 		altered, err := adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "log.retention.bytes", Value: new("2000000")}}, 1)
 		chaos.Must(t, err)
@@ -46,7 +46,10 @@ func TestRestoreUsesTheDefaultsOfABroker(t *testing.T) {
 			"unlimited": {"retention.ms": "-1", "retention.bytes": "-1", "retention.topic.bytes": "-1", "retention.percent": "-1.0"},
 			"original":  {"retention.bytes": "-1"},
 		} {
-			request := &protocol.RestoreTopicsRequest{Topics: []string{"t"}, NewName: name, OriginalRetention: name == "original"}
+			request := &protocol.RestoreTopicsRequest{
+				Topics: []string{"t"}, NewName: name, OriginalRetention: name == "original",
+				Checkpoint: saved.Checkpoint, // Each restore is followed by a checkpoint, which has the altered default.
+			}
 			_, err := client.SendBackupOperation[*protocol.RestoreTopicsResponse](ctx, client.Wrap(wire), request)
 			chaos.Must(t, err)
 			time.Sleep(5 * time.Second)
