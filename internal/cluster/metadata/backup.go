@@ -97,20 +97,27 @@ func (b *builder) archive(r *protocol.ArchiveRecord) error {
 	if !b.hasTopic(r.TopicId) || r.Partition < 0 {
 		return unknownTopicError(r.TopicId)
 	}
-	all, _ := b.image.archives.Get(r.TopicId)
-	if b.ownsArchives != r.TopicId { // The records of a topic are adjacent, so one copy of the slice serves all of them.
-		all = slices.Clone(all)
-		b.ownsArchives = r.TopicId
-	}
-	for len(all) <= int(r.Partition) {
-		all = append(all, nil)
-	}
 	kept := *r
 	kept.Chain.Open, kept.Missing = append([]byte(nil), r.Chain.Open...), append([]byte(nil), r.Missing...) // They alias the decoder's buffer.
-	all[r.Partition] = &kept
 	b.image.mayTier = b.image.mayTier || isTiered(r)
-	b.image.archives = b.image.archives.Set(r.TopicId, all)
+	b.image.archives = setForPartition(b.image.archives, &b.ownsArchives, r.TopicId, r.Partition, &kept)
 	return nil
+}
+
+// setForPartition returns byTopic with record as the entry of one partition. It copies the topic's slice first, unless *owned names that
+// topic. The records of a topic are adjacent, so one copy serves all of them.
+func setForPartition[R any](byTopic *immutable.SortedMap[TopicID, []*R], owned *TopicID, topic TopicID, partition int32, record *R,
+) *immutable.SortedMap[TopicID, []*R] {
+	all, _ := byTopic.Get(topic)
+	if *owned != topic {
+		all = slices.Clone(all)
+		*owned = topic
+	}
+	for len(all) <= int(partition) {
+		all = append(all, nil)
+	}
+	all[partition] = record
+	return byTopic.Set(topic, all)
 }
 
 func (i *Image) yieldBackups(yield func(Record) bool) bool {

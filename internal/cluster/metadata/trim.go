@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"iter"
-	"slices"
 
 	"github.com/benbjohnson/immutable"
 
@@ -56,17 +55,9 @@ func (b *builder) trim(r *protocol.TrimRecord) error {
 	if !b.hasTopic(r.TopicId) || r.Partition < 0 {
 		return unknownTopicError(r.TopicId)
 	}
-	all, _ := b.image.trimsByTopic.Get(r.TopicId)
-	if b.ownsTrims != r.TopicId { // The records of a topic are adjacent, so one copy of the slice serves all of them.
-		all = slices.Clone(all)
-		b.ownsTrims = r.TopicId
-	}
-	for len(all) <= int(r.Partition) {
-		all = append(all, nil)
-	}
-	all[r.Partition] = new(*r)
-	b.image.trimsByTopic = b.image.trimsByTopic.Set(r.TopicId, all)
-	b.touched.trims = append(b.touched.trims, all[r.Partition])
+	kept := new(*r)
+	b.image.trimsByTopic = setForPartition(b.image.trimsByTopic, &b.ownsTrims, r.TopicId, r.Partition, kept)
+	b.touched.trims = append(b.touched.trims, kept)
 	return nil
 }
 
