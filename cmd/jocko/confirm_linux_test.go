@@ -143,7 +143,7 @@ var destructiveCases = []destructiveCase{
 	},
 	{command: "backup expire", loss: `older than backup.retention.ms`, probe: "backup status", probePattern: `was lowered`},
 	{
-		command: "backup restore", args: "--topic orders --as replaced --replace --detach", loss: `is backed up and then deleted`, needsYes: true,
+		command: "backup restore", args: "--topic orders --as replaced --replace --detach", loss: `stays in use until the restore is complete, and is then deleted`, needsYes: true,
 		probe: "topic list --json", probePattern: `"topic": "replaced",\s+"id": .*`,
 	},
 	{command: "backup reset", loss: `never write to the current backup again`, probe: "backup status", probePattern: `Backup: .*`},
