@@ -6,4 +6,5 @@
 //   - quota throttles clients to their configured rates, and tenant keeps one principal from starving the others.
 //   - hostcheck protects the HTTP ports that have no login.
 //   - clientconfig logs Jocko in as a client, for the CLI and the mirror.
+//   - renewal keeps the tokens, tickets and keys that Jocko gets from outside services.
 package security
