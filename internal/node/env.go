@@ -110,8 +110,9 @@ func (e Env) withDefaults() Env {
 		e.DialSource = e.Dial
 	}
 	if e.OpenBucket == nil {
+		credentials := new(bucket.Credentials)
 		e.OpenBucket = func(url string, create bool) (bucket.Store, error) {
-			return bucket.Open(url, bucket.Options{FS: vfs.OS(), Dial: e.DialSource, Create: create})
+			return bucket.Open(url, bucket.Options{FS: vfs.OS(), Dial: e.DialSource, Credentials: credentials, Create: create})
 		}
 	}
 	if e.LookupIP == nil {

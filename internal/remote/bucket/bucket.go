@@ -99,6 +99,8 @@ func settingsErrorf(format string, args ...any) error {
 type Options struct {
 	FS   vfs.FS                                                            // for file URLs
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error) // for S3
+	// Credentials lets S3 stores share their credentials. If it is nil, the store gets its own.
+	Credentials *Credentials
 	// Create makes a missing directory whose parent exists.
 	Create bool
 }

@@ -67,7 +67,7 @@ var signatureScope = regexp.MustCompile(`/\d{8}/([^/]+)/s3/aws4_request,`)
 
 func (t *endpointTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	scope := signatureScope.FindStringSubmatch(req.Header.Get("Authorization"))
-	if scope == nil { // The library also uses this transport to get the credentials of a profile.
+	if scope == nil {
 		return t.next.RoundTrip(req)
 	}
 	region := scope[1]
@@ -79,7 +79,7 @@ func (t *endpointTransport) RoundTrip(req *http.Request) (*http.Response, error)
 
 	if req.URL.Host != host {
 		// The library has just used these credentials, so they are almost always in the cache.
-		c, err := t.credentials.GetWithContext(&credentials.CredContext{Client: &http.Client{Transport: t.next}, Context: req.Context()})
+		c, err := t.credentials.GetWithContext(&credentials.CredContext{Context: req.Context()})
 		if err != nil {
 			return nil, err
 		}

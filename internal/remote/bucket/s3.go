@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -18,19 +18,18 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/travisjeffery/jocko/internal/base/redact"
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 const (
-	// roleTimeout limits a request for the credentials of a role. Outside a cloud, nothing may respond.
-	roleTimeout = 5 * time.Second
-
 	// invalidObjectState is the error code for the download of an archived object.
 	invalidObjectState = "InvalidObjectState"
 	// standardClass is the storage class of an upload that names none.
 	standardClass = "STANDARD"
-
-	credentialAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or use an IAM role"
 )
+
+// staleTokenCodes are the error codes with which S3 rejects temporary credentials, although their status is not 403.
+var staleTokenCodes = []string{"ExpiredToken", "InvalidToken", "TokenRefreshRequired"}
 
 // MaxIdleConnections is the number of connections to a store that are kept for later requests. A caller that runs more
 // requests at once pays for a new connection with each of the others.
@@ -41,7 +40,7 @@ type s3Store struct {
 	transport   *http.Transport
 	router      *endpointTransport // wraps transport
 	deletions   *deletionObserver  // wraps router, through a responseChecker
-	credentials *credentials.Credentials
+	credentials *Credentials
 	bucket      string
 	prefix      string // empty, or ends in a slash
 	link        link
@@ -87,12 +86,10 @@ func openS3(u *url.URL, o Options) (Store, error) {
 	s.transport.MaxIdleConns = MaxIdleConnections
 	s.transport.MaxIdleConnsPerHost = MaxIdleConnections
 	s.transport.ResponseHeaderTimeout = 0 // see watchdog
-	s.credentials = credentials.New(&credentialChain{
-		Chain: credentials.Chain{Providers: []credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)}},
-		role:  credentials.IAM{Client: &http.Client{Transport: s.transport, Timeout: roleTimeout}},
-	})
+	s.credentials = cmp.Or(o.Credentials, new(Credentials))
+	signingKeys := credentials.New(credentialProvider{s.credentials, s.transport})
 
-	s.router = &endpointTransport{next: s.transport, credentials: s.credentials, endpoint: endpoint, followsRegion: givenEndpoint == ""}
+	s.router = &endpointTransport{next: s.transport, credentials: signingKeys, endpoint: endpoint, followsRegion: givenEndpoint == ""}
 	lookup := minio.BucketLookupPath
 	isVirtualByDefault := s3utils.IsVirtualHostSupported(*endpoint, s.bucket)
 	if p.addressing == addressingVirtual || p.addressing == "" && isVirtualByDefault {
@@ -101,7 +98,7 @@ func openS3(u *url.URL, o Options) (Store, error) {
 	}
 	s.deletions = &deletionObserver{next: responseChecker{next: s.router}}
 	s.client, err = minio.NewCore(findLibraryHost(endpoint), &minio.Options{
-		Creds: s.credentials, Secure: isSecure, Transport: s.deletions, MaxRetries: 3, Region: region, BucketLookup: lookup,
+		Creds: signingKeys, Secure: isSecure, Transport: s.deletions, MaxRetries: 3, Region: region, BucketLookup: lookup,
 	})
 	if err != nil {
 		return nil, SettingsError{err}
@@ -109,43 +106,17 @@ func openS3(u *url.URL, o Options) (Store, error) {
 	return s, nil
 }
 
-// A credentialChain falls back to the workload's role. Unlike the library's, it reports why that has failed, instead of sending
-// anonymous requests.
-type credentialChain struct {
-	credentials.Chain
-	role     credentials.IAM
-	usesRole bool
-}
-
-func (c *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	value, _ := c.Chain.RetrieveWithCredContext(cc) // it never fails
-	c.usesRole = value.AccessKeyID == ""
-	if !c.usesRole {
-		return value, nil
-	}
-	hasOwnRole := cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
-		os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")) != ""
-	if !hasOwnRole && strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		return value, settingsErrorf("found no credentials (%s)", credentialAdvice)
-	}
-	value, err := c.role.RetrieveWithCredContext(cc)
-	if err != nil {
-		return value, fmt.Errorf("found no credentials (%s), and cannot get those of a role: %w", credentialAdvice, err)
-	}
-	return value, nil
-}
-
-func (c *credentialChain) IsExpired() bool {
-	if c.usesRole {
-		return c.role.IsExpired()
-	}
-	return c.Chain.IsExpired()
-}
-
 // explain adds the bucket and the store's error code to the error of a request that had the context.
 func (s *s3Store) explain(ctx context.Context, operation string, err error) error {
 	if err == nil {
 		return nil
+	}
+	if failure, ok := errors.AsType[*renewal.Error](err); ok { // The bucket has received no request.
+		err = requestError{fmt.Errorf("cannot %s bucket %s: %w", operation, s.bucket, redact.Error(failure))}
+		if failure.IsRefusal {
+			return SettingsError{err}
+		}
+		return err
 	}
 	resp := minio.ToErrorResponse(err)
 	if request, ok := errors.AsType[*url.Error](err); ok && err == error(request) {
@@ -162,8 +133,8 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 		return settingsErrorf("%w; %s", err, advice)
 	}
 
-	if resp.StatusCode/100 == 4 {
-		s.credentials.Expire() // their file may have changed
+	if resp.StatusCode == http.StatusForbidden || slices.Contains(staleTokenCodes, resp.Code) {
+		s.credentials.cache.NoteRejection()
 	}
 	if resp.Code == minio.NoSuchBucket {
 		return SettingsError{goneError{err}}
