@@ -31,6 +31,7 @@ type aclCheck struct {
 	format          outputFormat
 	principal, host string
 	memberOf        []string
+	usesKerberos    bool
 }
 
 func newACLCheck() *cobra.Command {
@@ -57,12 +58,14 @@ decides. The exit code is 0 if every operation is allowed, and 1 otherwise.`,
 				return usagef("--host %s: want an IP address", c.host)
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				return c.run(ctx, cmd, adm, acl.NewSubject(client.ParsePrincipal(c.principal), addr, c.memberOf...), ops)
+				subject := acl.NewSubject(client.ParsePrincipal(c.principal), addr, c.memberOf...)
+				return c.run(ctx, cmd, adm, subject.WithDenyIgnoringCase(c.usesKerberos), ops)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&c.principal, "principal", "", "user name or TYPE:NAME of the `PRINCIPAL` to check")
 	cmd.Flags().StringArrayVar(&c.memberOf, "member-of", nil, "`NAME` of a group in the user's OAuth token; may be repeated")
+	cmd.Flags().BoolVar(&c.usesKerberos, "kerberos", false, "the user logs in with Kerberos, so a deny matches the name in any letter case")
 	cmd.Flags().StringVar(&c.host, "host", "", "the client's IP `ADDRESS`; without it, ACLs for specific hosts do not apply")
 	c.addFlags(cmd)
 	conn.addFlags(cmd)
@@ -92,6 +95,11 @@ func (c *aclCheck) run(ctx context.Context, cmd *cobra.Command, adm client.Clien
 		return auth.ParsePrincipal(a.Principal).Type == auth.GroupType
 	}) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: some ACLs apply to groups; add --member-of if the user has any")
+	}
+	if name := s.Principal().String(); !c.usesKerberos && slices.ContainsFunc(acls, func(a acl.ACL) bool {
+		return a.Permission == acl.Deny && a.Principal != name && strings.EqualFold(a.Principal, name)
+	}) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: a deny has this name in another letter case; add --kerberos if the user logs in with Kerberos")
 	}
 	index := acl.NewIndex(acls...)
 	var decisions []aclDecision

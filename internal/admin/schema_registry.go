@@ -20,6 +20,7 @@ func (s *Service) queryRegistry(ctx context.Context, rq Request, m *protocol.Que
 		Method: m.Method, Target: m.Target,
 		Body:      bytes.Clone(m.Body), // The call may outlive the request's frame.
 		Principal: sender.Principal, Groups: sender.Groups, Address: sender.Address, IsTrusted: sender.IsOwnProcess,
+		DenyIgnoresCase: sender.DenyIgnoresCase,
 	})
 	return &protocol.QueryRegistryResponse{Status: result.Status, Body: result.Body}, nil
 }

@@ -54,6 +54,8 @@ type Sender struct {
 	Groups       []string
 	Address      string // as host:port
 	IsOwnProcess bool   // the broker itself has sent the request, so no ACL applies
+
+	DenyIgnoresCase bool // see sasl.Identity
 }
 
 // succeeded reports whether a change has certainly been made. It records one whose outcome is unknown.

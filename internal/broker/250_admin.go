@@ -99,7 +99,8 @@ func (o operationRequest) ChangeLogger() *slog.Logger { return o.b.changeLogger(
 func (o operationRequest) Sender() admin.Sender {
 	c := o.rq.connection()
 	return admin.Sender{
-		Principal: c.principal.String(), Groups: c.groups, Address: o.rq.Conn.RemoteAddr().String(), IsOwnProcess: o.rq.Conn.IsInProcess(),
+		Principal: c.principal.String(), Groups: c.groups, DenyIgnoresCase: c.denyIgnoresCase,
+		Address: o.rq.Conn.RemoteAddr().String(), IsOwnProcess: o.rq.Conn.IsInProcess(),
 	}
 }
 

@@ -176,7 +176,7 @@ func (rq *Request) currentSubject() acl.Subject {
 	c := rq.connection()
 	if c.subject.Principal() != c.principal {
 		addr, _ := netip.ParseAddrPort(rq.Conn.RemoteAddr().String()) // without an IP address, only host * matches
-		c.subject = acl.NewSubject(c.principal, addr.Addr(), c.groups...)
+		c.subject = acl.NewSubject(c.principal, addr.Addr(), c.groups...).WithDenyIgnoringCase(c.denyIgnoresCase)
 	}
 	return c.subject
 }
@@ -254,12 +254,15 @@ func (rq *Request) authError(a permission) (int16, *string) {
 
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
-	principal  auth.Principal
-	groups     []string        // of the principal, from its token; replaced, never modified
-	account    *tenant.Account // nil before authentication, and for a trusted principal
-	subject    acl.Subject     // cached by currentSubject
-	software   software        // as reported in ApiVersions
-	sasl       *saslSession    // nil if the listener does not use SASL
+	principal auth.Principal
+	groups    []string        // of the principal, from its token; replaced, never modified
+	account   *tenant.Account // nil before authentication, and for a trusted principal
+	subject   acl.Subject     // cached by currentSubject
+
+	denyIgnoresCase bool // see sasl.Identity
+
+	software   software     // as reported in ApiVersions
+	sasl       *saslSession // nil if the listener does not use SASL
 	rejected   rejectedBatches
 	groupWaits sharedTimeout
 }

@@ -159,7 +159,7 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	}
 	c := rq.connection()
 	c.principal = id.Principal
-	c.groups = id.Groups
+	c.groups, c.denyIgnoresCase = id.Groups, id.DenyIgnoresCase
 	c.subject = acl.Subject{} // a re-authentication may change the groups
 	b.countLogin(rq, s, true)
 	reauth := s.established

@@ -37,6 +37,9 @@ func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
 			return fmt.Errorf("listener %s: %w", e.Name, err)
 		}
 		n.sasl.servers[e.Name] = s
+		if n.sasl.tokens != nil && s.Mechanism(sasl.GSSAPI) != nil {
+			n.sasl.tokens.HasKerberosOwners = true
+		}
 		for _, mechanism := range s.Names() {
 			n.metrics.Server.DeclareLogins(e.Name, mechanism)
 		}

@@ -17,6 +17,8 @@ type CallSchemaRegistryRequest struct {
 	Address string // v0+
 	// Set for the broker's own process, to which no ACL applies.
 	IsTrusted bool // v0+
+	// Set for a user of Kerberos, whom a DENY matches in any letter case.
+	DenyIgnoresCase bool // v0+, tag 0
 }
 
 // Default sets every field to Kafka's default.
@@ -58,7 +60,16 @@ func (m *CallSchemaRegistryRequest) encode(e *Encoder, _ int16) {
 	e.strings(true, m.Groups)
 	e.string(true, m.Address)
 	e.Bool(m.IsTrusted)
-	e.UVarint(0)
+	tags := uint32(0)
+	if m.DenyIgnoresCase {
+		tags++
+	}
+	e.UVarint(tags)
+	if m.DenyIgnoresCase {
+		at := e.beginTag(0)
+		e.Bool(m.DenyIgnoresCase)
+		e.endTag(at)
+	}
 }
 
 func (m *CallSchemaRegistryRequest) decode(d *Decoder, _ int16) {
@@ -69,7 +80,17 @@ func (m *CallSchemaRegistryRequest) decode(d *Decoder, _ int16) {
 	m.Groups = d.strings(true, m.Groups, d.arrayLen(true, false, 1))
 	m.Address = d.string(true, m.Address)
 	m.IsTrusted = d.Bool()
-	d.skipTags()
+	m.DenyIgnoresCase = false
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 0:
+			m.DenyIgnoresCase = d.Bool()
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // CallSchemaRegistryResponse is the response of API key 210, versions 0, flexible 0+.

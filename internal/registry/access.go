@@ -11,7 +11,7 @@ import (
 
 func clientOf(req *protocol.CallSchemaRegistryRequest) acl.Subject {
 	address, _ := netip.ParseAddrPort(req.Address) // without an IP address, only host * matches
-	return acl.NewSubject(auth.ParsePrincipal(req.Principal), address.Addr(), req.Groups...)
+	return acl.NewSubject(auth.ParsePrincipal(req.Principal), address.Addr(), req.Groups...).WithDenyIgnoringCase(req.DenyIgnoresCase)
 }
 
 // resourceOf returns the resource whose ACLs apply to a subject. That is topic T for T-key and T-value, the topic of the

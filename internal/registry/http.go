@@ -132,7 +132,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallS
 	}
 	return h.registry.Call(ctx, &protocol.CallSchemaRegistryRequest{
 		Method: method, Target: r.URL.RequestURI(), Body: body,
-		Principal: identity.Principal.String(), Groups: identity.Groups, Address: r.RemoteAddr,
+		Principal: identity.Principal.String(), Groups: identity.Groups, DenyIgnoresCase: identity.DenyIgnoresCase, Address: r.RemoteAddr,
 	}), nil
 }
 

@@ -22,7 +22,8 @@ type model struct {
 func (model) appliesTo(a ACL, p auth.Principal, addr string) bool {
 	_, block, _ := net.ParseCIDR(a.Host)
 	ip := net.ParseIP(addr)
-	return (a.Principal == "User:*" || slices.Contains(namesOf(p), a.Principal)) &&
+	isDeniedInAnyCase := p == kerberosUser && a.Permission == Deny && strings.HasPrefix(a.Principal, "User:") && strings.EqualFold(a.Principal, p.String())
+	return (a.Principal == "User:*" || slices.Contains(namesOf(p), a.Principal) || isDeniedInAnyCase) &&
 		(a.Host == "*" || ip.Equal(net.ParseIP(a.Host)) || block != nil && block.Contains(ip))
 }
 
@@ -99,7 +100,8 @@ var (
 	testNames      = []string{"a", "ab", "abc", "abd", "b", "*", "*a", "hard"}
 	testOperations = []auth.Operation{auth.Read, auth.Write, auth.Describe, auth.AlterConfigs, auth.DescribeConfigs}
 	testAddresses  = []string{"10.1.2.3", "10.1.3.3", "2001:db8::1"}
-	testPrincipals = []auth.Principal{{Type: "User", Name: "al"}, {Type: "User", Name: "al:x"}, {Type: "Team", Name: "al"}}
+	testPrincipals = []auth.Principal{{Type: "User", Name: "al"}, {Type: "User", Name: "al:x"}, {Type: "Team", Name: "al"}, kerberosUser}
+	kerberosUser   = auth.Principal{Type: "User", Name: "Al"}
 	testGroups     = map[auth.Principal][]string{testPrincipals[0]: {"a", "ops"}, testPrincipals[1]: {"al"}}
 )
 
@@ -110,6 +112,7 @@ func drawACL(t *rapid.T) ACL {
 		Pattern: rapid.SampledFrom([]PatternType{Literal, Prefixed}).Draw(t, "pattern"),
 		Principal: rapid.SampledFrom([]string{
 			"User:al", "User:*", "User:al:x", "User:a", "Team:al", "Team:*", "Group:a", "Group:al", "Group:ops", "Group:*",
+			"User:Al", "User:AL", "user:al",
 		}).Draw(t, "principal"),
 		Host: rapid.SampledFrom([]string{
 			"*", "*", "*", "10.1.2.3", "10.1.2.77/24", "10.1.2.0/23", "0.0.0.0/0", "2001:db8:0:0:0:0:0:1", "2001:db8::/33",
@@ -123,7 +126,7 @@ func drawACL(t *rapid.T) ACL {
 func (m model) check(t *rapid.T, x *Index) {
 	for _, p := range testPrincipals {
 		addr := rapid.SampledFrom(testAddresses).Draw(t, "address")
-		s := NewSubject(p, netip.MustParseAddr(addr), testGroups[p]...)
+		s := NewSubject(p, netip.MustParseAddr(addr), testGroups[p]...).WithDenyIgnoringCase(p == kerberosUser)
 		for _, op := range testOperations {
 			for _, kind := range testTypes {
 				if got, want := m.AllowsAny(x, s, op, kind), m.allowsAny(p, addr, op, kind); got != want {

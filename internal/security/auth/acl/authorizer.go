@@ -141,6 +141,9 @@ func (m *matcher) scan(principals *byPrincipal[byHost]) {
 	m.resourceHasACLs = true
 	m.scanHosts(principals.get(m.subject.principal.Type).get(m.subject.principal.Name))
 	m.scanHosts(principals.get("User").get(Wildcard))
+	if m.subject.foldedName != "" {
+		m.scanHosts(principals.get(foldedUserType).get(m.subject.foldedName))
+	}
 	if groups := principals.get(auth.GroupType); groups != nil {
 		for _, group := range m.subject.groups {
 			m.scanHosts(groups.get(group))

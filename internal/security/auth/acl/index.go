@@ -3,6 +3,7 @@ package acl
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/security/auth"
 )
@@ -94,24 +95,33 @@ func (x *Index) update(a ACL, change func(entries) entries) *Index {
 			return &list
 		})
 	}
-	t := &next.types[a.Type]
+	t, principal := &next.types[a.Type], auth.ParsePrincipal(a.Principal)
 	patterns := &t.literal
 	if a.Pattern == Prefixed {
 		patterns = &t.prefixed
 	}
 	*patterns = (*patterns).update(a.Name, func(principals *byPrincipal[byHost]) *byPrincipal[byHost] {
-		return updatePrincipal(principals, a.Principal, changeHosts)
+		if a.Permission == Deny && principal.Type == auth.Anonymous.Type {
+			principals = updatePrincipal(principals, auth.Principal{Type: foldedUserType, Name: foldCase(principal.Name)}, changeHosts)
+		}
+		return updatePrincipal(principals, principal, changeHosts)
 	})
 	if a.Permission == Allow {
-		t.grants = updatePrincipal(t.grants, a.Principal, func(granted *byPattern) *byPattern {
+		t.grants = updatePrincipal(t.grants, principal, func(granted *byPattern) *byPattern {
 			return granted.update(string(rune(a.Pattern))+a.Name, changeHosts)
 		})
 	}
 	return next
 }
 
-func updatePrincipal[V any](t *byPrincipal[V], principal string, change func(*V) *V) *byPrincipal[V] {
-	p := auth.ParsePrincipal(principal)
+// foldedUserType is the type under which the index has the DENY ACLs of users again, by the result of foldCase. No principal has this type,
+// because a type ends at the first colon.
+const foldedUserType = ":folded"
+
+// foldCase returns the same text for names that differ only in letter case.
+func foldCase(name string) string { return strings.ToLower(strings.ToUpper(name)) }
+
+func updatePrincipal[V any](t *byPrincipal[V], p auth.Principal, change func(*V) *V) *byPrincipal[V] {
 	return t.update(p.Type, func(names *tree[V]) *tree[V] { return names.update(p.Name, change) })
 }
 
@@ -142,9 +152,10 @@ func appendAddressKey(key []byte, addr netip.Addr, bits int) []byte {
 
 // Subject is a client in the form in which decisions need it. Create it once per connection.
 type Subject struct {
-	principal auth.Principal
-	groups    []string // names of principals of type auth.GroupType
-	address   string   // the hostKey of the client's address
+	principal  auth.Principal
+	groups     []string // names of principals of type auth.GroupType
+	address    string   // the hostKey of the client's address
+	foldedName string   // the foldCase of the principal's name if a DENY ignores its letter case, and otherwise ""
 }
 
 // NewSubject returns the subject for a principal that connects from addr. If addr is the zero value, only ACLs for
@@ -153,6 +164,15 @@ func NewSubject(principal auth.Principal, addr netip.Addr, groups ...string) Sub
 	s := Subject{principal: principal, groups: groups}
 	if addr = addr.Unmap(); addr.IsValid() {
 		s.address = string(appendAddressKey(nil, addr, addr.BitLen()))
+	}
+	return s
+}
+
+// WithDenyIgnoringCase returns s, and if isIgnored is set, makes a DENY match its user name in any letter case. That is for users who can
+// choose the letter case of their name, as those of Active Directory can. An ALLOW must still match exactly.
+func (s Subject) WithDenyIgnoringCase(isIgnored bool) Subject {
+	if isIgnored && s.principal.Type == auth.Anonymous.Type {
+		s.foldedName = foldCase(s.principal.Name)
 	}
 	return s
 }

@@ -51,7 +51,7 @@ func newKerberosService(cfg config.Scoped, listener string, module map[string]st
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", rulesKey, err)
 	}
-	// As in Kafka, the principal alone decides which tickets the listener accepts.
+	// As in Kafka, the principal's keys alone decide which tickets the listener accepts.
 	serviceName := cmp.Or(config.KerberosServiceName.In(cfg), module["serviceName"])
 	if service := acceptor.Service(); serviceName != "" && serviceName != service.Components[0] {
 		o.Logger.Warn("GSSAPI service name differs from the broker's principal; clients must use the principal's name",
@@ -81,7 +81,7 @@ func (e gssapiExchange) Next(_ context.Context, _ Credentials, message []byte) S
 		return reject(client.String(), config.KerberosPrincipalRules.Name+": "+err.Error(),
 			fmt.Sprintf("Authentication failed: the broker's %s give no user name for %s", config.KerberosPrincipalRules.Name, client))
 	}
-	return Step{Identity: &Identity{Principal: userPrincipal(user), KerberosPrincipal: client.String()}}
+	return Step{Identity: &Identity{Principal: userPrincipal(user), KerberosPrincipal: client.String(), DenyIgnoresCase: true}}
 }
 
 // rejectLogin ends a login. The client's error repeats the service in its ticket, because each broker has its own keytab, and clients

@@ -5,8 +5,6 @@ import (
 	"crypto/hmac"
 	"encoding/base64"
 	"net/netip"
-
-	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // CheckPassword authenticates the Basic credentials of an HTTP request (RFC 7617). It accepts the users of the
@@ -17,7 +15,7 @@ func (s *Server) CheckPassword(ctx context.Context, creds Credentials, user, pas
 		secret := base64.StdEncoding.AppendEncode(nil, s.tokens.HMAC(user))
 		t := creds.DelegationToken(user)
 		if hmac.Equal(secret, []byte(password)) && t != nil && !TokenExpired(t, s.now()) {
-			return &Identity{Principal: auth.ParsePrincipal(t.Owner), Groups: t.Groups, TokenID: user}, nil
+			return s.tokens.identify(t), nil
 		}
 	}
 	if user == "" || password == "" {

@@ -53,6 +53,8 @@ type Identity struct {
 	Expires   time.Time // when the credential expires; zero if it does not
 
 	KerberosPrincipal string // the name from which the mapping rules derived Principal, or ""
+	// DenyIgnoresCase is set if the client may have chosen the letter case of its name. See acl.Subject.WithDenyIgnoringCase.
+	DenyIgnoresCase bool
 
 	Credential Credential // the session must end when it is revoked
 }

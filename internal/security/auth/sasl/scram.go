@@ -13,7 +13,6 @@ import (
 	"github.com/xdg-go/scram"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // The SCRAM mechanisms, numbered as in requests and metadata records (KIP-554).
@@ -222,8 +221,5 @@ func (x *scramExchange) verifyToken(t *protocol.DelegationTokenRecord, proven bo
 	case TokenExpired(t, x.now()):
 		return reject(id, "expired delegation token", "")
 	}
-	return Step{Challenge: []byte(signature), Identity: &Identity{
-		Principal: auth.ParsePrincipal(t.Owner), Groups: t.Groups,
-		TokenID: id, Expires: time.UnixMilli(t.ExpirationTimestamp), Credential: tokenCredential(t),
-	}}
+	return Step{Challenge: []byte(signature), Identity: x.tokens.identify(t)}
 }

@@ -9,11 +9,16 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // Tokens derives the secrets of delegation tokens (KIP-48) from delegation.token.secret.key. The metadata log holds
 // only token IDs. It is safe for concurrent use.
 type Tokens struct {
+	// HasKerberosOwners must be set, before the first login, if users can log in with Kerberos. A token does not record how its owner has
+	// logged in, so a DENY then ignores the letter case of every token's owner.
+	HasKerberosOwners bool
+
 	key []byte
 
 	mu          sync.Mutex // held during key derivation, which limits it to one core
@@ -45,6 +50,14 @@ func (t *Tokens) FindID(tokens iter.Seq[*protocol.DelegationTokenRecord], secret
 		}
 	}
 	return ""
+}
+
+// identify returns the identity of a client that has proved that it holds a token.
+func (t *Tokens) identify(token *protocol.DelegationTokenRecord) *Identity {
+	return &Identity{
+		Principal: auth.ParsePrincipal(token.Owner), Groups: token.Groups, DenyIgnoresCase: t.HasKerberosOwners,
+		TokenID: token.TokenId, Expires: time.UnixMilli(token.ExpirationTimestamp), Credential: tokenCredential(token),
+	}
 }
 
 // TokenExpired reports whether a token has expired.
