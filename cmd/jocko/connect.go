@@ -34,9 +34,10 @@ type connection struct {
 	timeout       time.Duration  // per request, including dialing and retries
 	cmd           *cobra.Command // its stderr receives warnings; nil disables them
 	security      securityFlags
-	properties    config.Map // the resolved client properties; nil before the first call of options
-	rawProperties config.Map // of the file or profile, with their references to config providers
-	profile       string     // the saved profile that the properties are from; "" if there is none
+	properties    config.Map          // the resolved client properties; nil before the first call of options
+	rawProperties config.Map          // of the file or profile, with their references to config providers
+	profile       string              // the saved profile that the properties are from; "" if there is none
+	logins        clientconfig.Logins // so that the command's clients share one token or ticket
 	watch         watchState
 
 	warned []string // by warnOnce
@@ -79,7 +80,7 @@ func (c *connection) options() ([]kgo.Opt, error) {
 		}
 		c.properties = p
 	}
-	opts, err := clientconfig.ConnectionOptions(c.properties, c.timeout, c.warnOnce)
+	opts, err := c.logins.ConnectionOptions(c.properties, c.timeout, c.warnOnce)
 	if err != nil {
 		return nil, &propertiesError{err}
 	}
@@ -127,8 +128,12 @@ func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, er
 	if err != nil {
 		return nil, err
 	}
+	addresses, err := clientconfig.ResolveBootstrap(ctx, c.properties, c.addresses())
+	if err != nil {
+		return nil, &propertiesError{err}
+	}
 	o := client.Options{
-		Seeds: c.addresses(), Timeout: c.timeout, Name: "jocko-cli", Version: kafkaVersion,
+		Seeds: addresses, Timeout: c.timeout, Name: "jocko-cli", Version: kafkaVersion,
 		OnNoResponse: c.warnNoResponse,
 	}
 	if dial, ok := ctx.Value(dialerKey{}).(dialFunc); ok {

@@ -132,8 +132,11 @@ func (v *mirrorVerification) openSource(ctx context.Context, m *client.Mirror) (
 	if err != nil {
 		return client.Client{}, err
 	}
-	security, err := clientconfig.ConnectionOptions(properties, v.conn.timeout, v.conn.warnOnce)
+	security, err := v.conn.logins.ConnectionOptions(properties, v.conn.timeout, v.conn.warnOnce)
 	if err != nil {
+		return client.Client{}, err
+	}
+	if seeds, err = clientconfig.ResolveBootstrap(ctx, properties, seeds); err != nil {
 		return client.Client{}, err
 	}
 	if dial, ok := ctx.Value(dialerKey{}).(dialFunc); ok {

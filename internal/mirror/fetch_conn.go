@@ -18,6 +18,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 // roundTripTimeout allows a long poll, and then as much time as kgo gives other requests. The client's dialer makes it
@@ -101,15 +102,16 @@ func (c *fetchConn) connect(ctx context.Context) error {
 		c.maxVersions[api.ApiKey] = api.MaxVersion
 	}
 	if mechanisms := c.client.OptValue(kgo.SASL).([]sasl.Mechanism); len(mechanisms) > 0 {
-		return c.login(ctx, mechanisms[0])
+		err = c.login(ctx, mechanisms[0])
 	}
-	return nil
+	if login := clientconfig.FindLogin(c.client); login != nil {
+		login.NoteOutcome(c.addr, err)
+	}
+	return err
 }
 
 // login authenticates as in KIP-152.
 func (c *fetchConn) login(ctx context.Context, mechanism sasl.Mechanism) error {
-	ctx, cancel := context.WithTimeout(ctx, roundTripTimeout) // the mechanism may also call a token endpoint or a KDC
-	defer cancel()
 	var handshake kmsg.SASLHandshakeResponse
 	if err := c.roundTrip(ctx, &kmsg.SASLHandshakeRequest{Mechanism: mechanism.Name()}, &handshake); err != nil {
 		return err

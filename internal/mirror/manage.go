@@ -159,6 +159,7 @@ func (l *link) checkSource(ctx context.Context, r *protocol.MirrorRecord) (*sour
 	}
 	view, err := l.source.requestMetadata(ctx, r, nil)
 	if err != nil {
+		l.source.forgetLogin()
 		return nil, rejectf("Node %d: %v", l.Store.Self(), err)
 	}
 	if l.isOwnCluster(view) {

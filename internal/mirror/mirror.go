@@ -28,6 +28,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/security/clientconfig"
 )
 
 // Options configures New. All fields are required.
@@ -44,7 +45,7 @@ type Options struct {
 	Memory int64
 	// CreateOffsetsTopic creates __consumer_offsets and waits until it is in the local image.
 	CreateOffsetsTopic func(context.Context) error
-	// Dial opens a TCP connection to a source.
+	// Dial opens a TCP connection to a source, or to its token endpoint.
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	NewID  func() protocol.UUID
 	Now    func() time.Time    // wall clock
@@ -58,6 +59,7 @@ type Options struct {
 type Manager struct {
 	Options
 	changed timing.Signal
+	logins  clientconfig.Logins
 
 	mu    sync.Mutex
 	links map[protocol.UUID]*link // by mirror ID
@@ -73,11 +75,13 @@ type link struct {
 	copier *copier
 	syncer *syncer
 	stop   context.CancelFunc
+
+	wasPaused bool // at the last Manager.reconcile
 }
 
 // New returns a Manager. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Manager {
-	return &Manager{Options: o, changed: timing.NewSignal(), links: make(map[protocol.UUID]*link)}
+	return &Manager{Options: o, changed: timing.NewSignal(), logins: clientconfig.Logins{Dial: o.Dial}, links: make(map[protocol.UUID]*link)}
 }
 
 // Register adds the handlers of other nodes' requests.
@@ -113,10 +117,14 @@ func (m *Manager) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for id, l := range m.links {
-		if l.record(img) == nil {
+		r := l.record(img)
+		if r == nil {
 			l.stop()
 			delete(m.links, id)
+		} else if isResumed := l.wasPaused && !r.Paused; isResumed && l.source.problem() != "" {
+			l.source.forgetLogin()
 		}
+		l.wasPaused = r != nil && r.Paused
 		l.copier.changed.Notify()
 	}
 	for r := range img.Mirrors() {
@@ -133,7 +141,7 @@ func (m *Manager) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 
 func (m *Manager) newLink(r *protocol.MirrorRecord) *link {
 	l := &link{Options: &m.Options, name: r.Name, id: r.Id, logger: m.Logger.With("mirror", r.Name)}
-	l.source = &source{dial: m.Dial, logger: l.logger}
+	l.source = &source{dial: m.Dial, logins: &m.logins, logger: l.logger}
 	l.copier = newCopier(l)
 	l.syncer = newSyncer(l)
 	return l

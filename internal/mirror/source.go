@@ -23,6 +23,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/clientconfig"
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 const (
@@ -36,8 +37,11 @@ const (
 // A source is a node's connection to the cluster that a mirror copies. It is safe for concurrent use.
 type source struct {
 	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
+	logins  *clientconfig.Logins // shared by the node's mirrors
 	logger  *slog.Logger
 	failure atomic.Pointer[sourceFailure] // of the last describe, or nil
+	// renewalFailure is why the login could not be renewed, while its credential is still valid. It is nil otherwise.
+	renewalFailure atomic.Pointer[renewal.Error]
 
 	mu      sync.Mutex
 	current *sourceClient // the last that has reached the source, or nil
@@ -53,6 +57,8 @@ type sourceClient struct {
 	path       string
 	properties config.Map
 	addrs      []string
+	seeds      atomic.Pointer[[]string] // the addresses that wire has instead of addrs
+	hasSeeds   atomic.Bool              // addrs have been resolved, and no request has failed since
 }
 
 func (c *sourceClient) hasSettings(path string, properties config.Map, addrs []string) bool {
@@ -63,6 +69,22 @@ func (c *sourceClient) close() {
 	if c != nil {
 		c.wire.Close()
 	}
+}
+
+// resolveSeeds applies client.dns.lookup. It does so again after a failure, because an alias may have moved to other hosts.
+func (c *sourceClient) resolveSeeds(ctx context.Context) error {
+	if c.hasSeeds.Load() {
+		return nil
+	}
+	seeds, err := clientconfig.ResolveBootstrap(ctx, c.properties, c.addrs)
+	if err != nil {
+		return err
+	}
+	if previous := c.seeds.Swap(&seeds); !slices.Equal(seeds, *previous) {
+		err = c.wire.UpdateSeedBrokers(seeds...)
+	}
+	c.hasSeeds.Store(err == nil)
+	return err
 }
 
 type sourceFailure struct {
@@ -116,6 +138,7 @@ func (s *source) accept(c *sourceClient) {
 
 func (s *source) newClient(r *protocol.MirrorRecord, properties config.Map, addrs []string) (*sourceClient, error) {
 	c := &sourceClient{path: r.ConfigFile, properties: properties, addrs: addrs}
+	c.seeds.Store(&addrs)
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		properties, addrs, err := clientconfig.ReadSourceProperties(c.path, c.addrs)
 		if err != nil {
@@ -129,7 +152,7 @@ func (s *source) newClient(r *protocol.MirrorRecord, properties config.Map, addr
 		return s.dial(ctx, network, addr)
 	}
 	var logged sync.Map
-	security, err := clientconfig.SourceOptions(properties, dial, func(note string) {
+	security, err := s.logins.SourceOptions(properties, dial, func(note string) {
 		if _, isRepeated := logged.LoadOrStore(note, true); !isRepeated {
 			s.logger.Warn("keystore of mirror source needs attention", "note", note)
 		}
@@ -219,12 +242,17 @@ func (s *source) requestMetadata(ctx context.Context, r *protocol.MirrorRecord, 
 	if err != nil {
 		return nil, fmt.Errorf("cannot use the source's settings: %w", redact.Error(err))
 	}
+	if err := client.resolveSeeds(ctx); err != nil {
+		return nil, fmt.Errorf("cannot use the source's settings: %w", err)
+	}
+	s.renewLogin(client)
 	req := kmsg.NewPtrMetadataRequest()
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	resp, err := req.RequestWith(ctx, client.wire)
 	if err != nil {
+		client.hasSeeds.Store(false)
 		return nil, explainConnection(r, err)
 	}
 	view := &sourceView{
@@ -253,10 +281,10 @@ func (s *source) requestMetadata(ctx context.Context, r *protocol.MirrorRecord, 
 }
 
 func explainConnection(r *protocol.MirrorRecord, err error) error {
-	err = redact.Error(err)
-	if errors.Is(err, kerr.SaslAuthenticationFailed) {
-		return fmt.Errorf("the source rejects the credentials in %s: %w", r.ConfigFile, err)
+	if explained := explainLogin(r, err); explained != nil {
+		return explained
 	}
+	err = redact.Error(err)
 	addrs := strings.Join(r.Bootstrap, ",")
 	if op, ok := errors.AsType[*net.OpError](err); r.ConfigFile == "" && r.SourceClusterId == "" && (!ok || op.Op != "dial") {
 		return fmt.Errorf("the source at %s does not respond (if it needs TLS or SASL, use --source-config): %w", addrs, err)

@@ -151,7 +151,7 @@ func (l *link) describeProgress(ctx context.Context, r *protocol.MirrorRecord, o
 	default:
 		out.State = stateMirroring
 	}
-	out.Problems = slices.Concat(out.Problems, describeAhead(synced.groupsAhead), describeWithheld(synced.withheldACLs))
+	out.Problems = slices.Concat(out.Problems, l.source.describeRenewal(), describeAhead(synced.groupsAhead), describeWithheld(synced.withheldACLs))
 }
 
 // sampleSource returns the bounds that the source reports in time. A lag of 0 then covers everything written before the request.
@@ -249,6 +249,7 @@ func (l *link) findFaults() map[health.Kind][]string {
 		details[health.MirrorSourceDown] = []string{f.reason}
 		return details
 	}
+	details[health.MirrorLoginExpiring] = l.source.describeRenewal()
 	s := l.copier.summarize()
 	if s.failed == 0 && s.lag > maxHealthyLag && l.copier.lastSample.Load().timeWithoutGain() > time.Minute {
 		details[health.MirrorLagging] = []string{fmt.Sprintf("%d records and %s behind", s.lagRecords, config.HumanDuration(s.lag))}

@@ -45,7 +45,8 @@ const (
 	RetentionHeld         Kind = "retention-held"       // until an operator ends it, so the disks fill up
 	ClockAhead            Kind = "clock-ahead"          // of the other nodes' clocks
 	MirrorSourceDown      Kind = "mirror-source-unavailable"
-	MirrorIncomplete      Kind = "mirror-incomplete" // a topic, a partition, offsets or ACLs are not copied
+	MirrorLoginExpiring   Kind = "mirror-login-expiring" // its token or ticket is still valid, but cannot be renewed
+	MirrorIncomplete      Kind = "mirror-incomplete"     // a topic, a partition, offsets or ACLs are not copied
 	MirrorLagging         Kind = "mirror-lagging"
 	BackupFailing         Kind = "backup-failing" // it is outdated, or cannot continue without an operator
 	RestoreFailing        Kind = "restore-failing"
@@ -186,6 +187,7 @@ var kindRules = []kindRule{
 	{kind: RetentionHeld, status: Degraded, one: "retention is suspended, so no old records are deleted"},
 	{kind: ClockAhead, status: Degraded, one: "the clock of %s is ahead", many: "the clocks of %s are ahead"},
 	{kind: MirrorSourceDown, status: Degraded, one: "%s cannot use the source of a mirror", many: "%s cannot use the source of a mirror"},
+	{kind: MirrorLoginExpiring, status: Degraded, one: "%s cannot renew the login of a mirror", many: "%s cannot renew the login of a mirror"},
 	{kind: MirrorIncomplete, status: Degraded, one: "a mirror does not copy everything"},
 	{kind: MirrorLagging, status: Degraded, one: "a mirror is behind its source, and is not catching up"},
 	{kind: BackupFailing, status: Degraded, one: "the backup is failing"},

@@ -1,27 +1,19 @@
-// Package clientconfig reads Kafka's client properties, and turns them into the TLS and SASL options of a client.
+// Package clientconfig reads Kafka's client properties, and turns them into the TLS and SASL options of a client. Logins lets the
+// clients of one identity share their credential.
 package clientconfig
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	kgosasl "github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
-	"golang.org/x/oauth2"
-	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/travisjeffery/jocko/internal/base/textfile"
 	"github.com/travisjeffery/jocko/internal/base/timing"
@@ -162,7 +154,7 @@ func IgnoredProperties(p config.Map) []string {
 		return config.IsProviderKey(name) || strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
 			BootstrapServers, SecurityProtocol, SASLMechanism, SASLJAASConfig, OAuthTokenEndpoint, oauthClientID,
 			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class", "basic.auth.credentials.source",
-			KerberosKeytab, KerberosPrincipal, KerberosConfigFile, kerberosServiceName, IsolationLevel,
+			KerberosKeytab, KerberosPrincipal, KerberosConfigFile, kerberosServiceName, IsolationLevel, dnsLookup,
 		}, name)
 	})
 }
@@ -179,7 +171,7 @@ func ParseProtocol(p config.Map) (config.SecurityProtocol, error) {
 
 // ConnectionOptions returns the client options for Kafka's client properties: TLS, SASL and client.id. Errors name the
 // property and contain no secret. It fails for an invalid or incomplete setting, and for a file that it cannot read.
-func ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn) (opts []kgo.Opt, err error) {
+func (l *Logins) ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn) (opts []kgo.Opt, err error) {
 	protocol, err := ParseProtocol(p)
 	if err != nil {
 		return nil, err
@@ -200,11 +192,15 @@ func ConnectionOptions(p config.Map, dialTimeout time.Duration, warn certs.Warn)
 		}))
 	}
 	if protocol.UsesSASL() {
-		mechanism, err := newMechanism(p, warn)
+		login, err := l.find(p, dialTimeout, warn)
 		if err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.SASL(mechanism))
+		if password, ok := login.(*passwordLogin); ok {
+			// A command ends at the first rejection. kgo would take the error of a held-back login for a reason to retry instead.
+			return append(opts, kgo.SASL(password.Mechanism)), nil
+		}
+		opts = append(opts, useLogin(login)...)
 	}
 	return opts, nil
 }
@@ -219,116 +215,4 @@ func WithDialer(dial func(ctx context.Context, network, addr string) (net.Conn, 
 		}
 		return &timing.ProgressConn{Conn: conn, WriteStep: 128 << 10}, nil
 	})
-}
-
-// MechanismName returns the SASL mechanism that client properties select, in upper case. It does not validate it.
-func MechanismName(p config.Map) string {
-	name := strings.ToUpper(strings.TrimSpace(p[SASLMechanism]))
-	if name == "" && impliesKerberos(p) {
-		return sasl.GSSAPI
-	}
-	return cmp.Or(name, DefaultMechanism)
-}
-
-func newMechanism(p config.Map, warn certs.Warn) (kgosasl.Mechanism, error) {
-	var jaas sasl.JAAS
-	if text := p[SASLJAASConfig]; text != "" {
-		var err error
-		if jaas, err = sasl.ParseJAAS(text); err != nil {
-			return nil, fmt.Errorf("%s: %w", SASLJAASConfig, err)
-		}
-	}
-	name := MechanismName(p)
-	switch name {
-	case sasl.OAuthBearer:
-		return newOAuthMechanism(p, jaas.Options, warn)
-	case sasl.GSSAPI:
-		return newKerberosMechanism(p, jaas)
-	}
-	token := strings.EqualFold(jaas.Options["tokenauth"], "true")
-	return NewPasswordMechanism(name, jaas.Options["username"], jaas.Options["password"], token)
-}
-
-// NewPasswordMechanism returns the PLAIN or SCRAM mechanism with the given name. If token is set, user and password
-// are the ID and HMAC of a delegation token. It fails for another name, or if the user or the password is empty.
-func NewPasswordMechanism(name, user, password string, token bool) (kgosasl.Mechanism, error) {
-	credentials := scram.Auth{User: user, Pass: password, IsToken: token}
-	var mechanism kgosasl.Mechanism
-	switch name {
-	case sasl.Plain:
-		mechanism = plain.Auth{User: user, Pass: password}.AsMechanism()
-	case sasl.SCRAMSHA256:
-		mechanism = credentials.AsSha256Mechanism()
-	case sasl.SCRAMSHA512:
-		mechanism = credentials.AsSha512Mechanism()
-	default:
-		return nil, fmt.Errorf("%s=%s: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", SASLMechanism, name)
-	}
-	if user == "" || password == "" {
-		return nil, fmt.Errorf("%s: %s needs a username and a password", SASLJAASConfig, name)
-	}
-	return mechanism, nil
-}
-
-// NewTokenMechanism returns OAUTHBEARER, which calls getToken for each login. If a broker rejects the token, the request
-// that needed the login fails with an error that matches kerr.SaslAuthenticationFailed.
-func NewTokenMechanism(getToken func(context.Context) (oauth.Auth, error)) kgosasl.Mechanism {
-	return tokenMechanism{oauth.Oauth(getToken)}
-}
-
-// tokenMechanism replaces the session of kgo's OAUTHBEARER with a tokenSession.
-type tokenMechanism struct{ kgosasl.Mechanism }
-
-// Authenticate implements sasl.Mechanism. It fails if there is no token.
-func (m tokenMechanism) Authenticate(ctx context.Context, host string) (kgosasl.Session, []byte, error) {
-	_, message, err := m.Mechanism.Authenticate(ctx, host)
-	return tokenSession{}, message, err
-}
-
-// tokenSession recognizes the error challenge (RFC 7628, section 3.2.2). kgo does not acknowledge that, so it never
-// receives the broker's error code.
-type tokenSession struct{}
-
-// Challenge implements sasl.Session. It fails for any challenge but the empty one, which means success.
-func (tokenSession) Challenge(challenge []byte) (done bool, response []byte, err error) {
-	if len(challenge) > 0 {
-		return false, nil, fmt.Errorf("the broker rejected the access token: %w", kerr.SaslAuthenticationFailed)
-	}
-	return true, nil, nil
-}
-
-// newOAuthMechanism returns OAUTHBEARER with tokens from a file: URL or from the client credentials grant (KIP-768). As in
-// Java, the login module's ssl.* options configure the connection to the token endpoint.
-func newOAuthMechanism(p config.Map, jaas map[string]string, warn certs.Warn) (kgosasl.Mechanism, error) {
-	endpoint := strings.TrimSpace(p[OAuthTokenEndpoint])
-	if endpoint == "" {
-		return nil, errors.New("OAUTHBEARER needs " + OAuthTokenEndpoint)
-	}
-	extensions := make(map[string]string)
-	for name, value := range jaas {
-		if name, ok := strings.CutPrefix(name, "extension_"); ok {
-			extensions[name] = value
-		}
-	}
-	secure, err := certs.NewClient(config.Map(jaas), warn)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", SASLJAASConfig, err)
-	}
-	httpClient := &http.Client{Transport: secure.Transport(nil)}
-	grant := clientcredentials.Config{
-		TokenURL: endpoint, ClientID: cmp.Or(p[oauthClientID], jaas["clientId"]),
-		ClientSecret: cmp.Or(p[oauthClientSecret], jaas["clientSecret"]),
-		Scopes:       strings.Fields(cmp.Or(p[oauthScope], jaas["scope"])),
-	}
-	return NewTokenMechanism(func(ctx context.Context) (oauth.Auth, error) {
-		if path, ok := strings.CutPrefix(endpoint, "file:"); ok {
-			token, err := textfile.Read(strings.TrimPrefix(path, "//"))
-			return oauth.Auth{Token: strings.TrimSpace(string(token)), Extensions: extensions}, err
-		}
-		token, err := grant.Token(context.WithValue(ctx, oauth2.HTTPClient, httpClient))
-		if err != nil {
-			return oauth.Auth{}, fmt.Errorf("requesting an access token: %w", err)
-		}
-		return oauth.Auth{Token: token.AccessToken, Extensions: extensions}, nil
-	}), nil
 }

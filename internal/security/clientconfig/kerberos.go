@@ -3,18 +3,21 @@ package clientconfig
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/travisjeffery/jocko/internal/base/textfile"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/security/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 // Names of the client properties for Kerberos. The keytab and the principal have librdkafka's names, and take precedence over the
@@ -36,16 +39,16 @@ const defaultServiceName = "kafka"
 // impliesKerberos reports whether properties without sasl.mechanism are meant for GSSAPI, which is the default of Java and librdkafka.
 func impliesKerberos(p config.Map) bool {
 	if text := p[SASLJAASConfig]; text != "" {
-		jaas, _ := sasl.ParseJAAS(text) // newMechanism reports an error
+		jaas, _ := sasl.ParseJAAS(text) // newLogin reports an error
 		return jaas.Module == sasl.Krb5LoginModule
 	}
 	hasJAASFile := config.JavaProperty(os.Getenv(javaOptionsVariable), config.JavaJAASFile) != ""
 	return p[kerberosServiceName] != "" || p[KerberosKeytab] != "" || hasJAASFile
 }
 
-// newKerberosMechanism returns GSSAPI with a keytab or, if the properties name none, with the ticket cache of kinit. jaas is the
+// newKerberosLogin returns GSSAPI with a keytab or, if the properties name none, with the ticket cache of kinit. jaas is the
 // parsed sasl.jaas.config, or the zero value. As for Kafka's tools, the variable KAFKA_OPTS can name a JAAS file and krb5.conf.
-func newKerberosMechanism(p config.Map, jaas sasl.JAAS) (kgosasl.Mechanism, error) {
+func newKerberosLogin(p config.Map, jaas sasl.JAAS) (Login, error) {
 	javaOptions := os.Getenv(javaOptionsVariable)
 	keytab := strings.TrimSpace(p[KerberosKeytab])
 	if path := config.JavaProperty(javaOptions, config.JavaJAASFile); jaas.Module == "" && keytab == "" && path != "" {
@@ -77,7 +80,7 @@ func newKerberosMechanism(p config.Map, jaas sasl.JAAS) (kgosasl.Mechanism, erro
 	if err != nil {
 		return nil, err
 	}
-	return kerberosMechanism{initiator}, nil
+	return kerberosLogin{initiator}, nil
 }
 
 // UseTicketCache makes p log in with the ticket of kinit, unless p has other credentials for Kerberos.
@@ -104,23 +107,42 @@ func readKerberosClientEntry(path string) (sasl.JAAS, error) {
 	return sasl.JAAS{}, nil
 }
 
-// kerberosMechanism adapts an Initiator to kgo.
-type kerberosMechanism struct{ initiator *kerberos.Initiator }
+// kerberosLogin adapts an Initiator to kgo.
+type kerberosLogin struct{ initiator *kerberos.Initiator }
 
 // Name implements sasl.Mechanism.
-func (kerberosMechanism) Name() string { return sasl.GSSAPI }
+func (kerberosLogin) Name() string { return sasl.GSSAPI }
 
 // Authenticate implements sasl.Mechanism. It fails if there is no ticket for the broker at addr.
-func (m kerberosMechanism) Authenticate(ctx context.Context, addr string) (kgosasl.Session, []byte, error) {
+func (l kerberosLogin) Authenticate(ctx context.Context, addr string) (kgosasl.Session, []byte, error) {
 	host, _, _ := net.SplitHostPort(addr) // the client has connected to addr
-	login, message, err := m.initiator.Begin(ctx, host)
-	return kerberosSession{login}, message, err
+	login, message, err := l.initiator.Begin(ctx, host)
+	return &kerberosSession{login: login}, message, err
 }
 
-type kerberosSession struct{ login *kerberos.ClientLogin }
+// NoteOutcome implements Login.
+func (l kerberosLogin) NoteOutcome(addr string, err error) {
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		host, _, _ := net.SplitHostPort(addr) // the client has connected to addr
+		l.initiator.NoteRejection(host)
+	}
+}
+
+// Renew implements Login.
+func (l kerberosLogin) Renew() *renewal.Error { return l.initiator.Renew() }
+
+type kerberosSession struct {
+	login           *kerberos.ClientLogin
+	hasAcknowledged bool // an empty challenge
+}
 
 // Challenge implements sasl.Session. The client must still send the response, although the session is done.
-func (s kerberosSession) Challenge(challenge []byte) (done bool, response []byte, err error) {
+func (s *kerberosSession) Challenge(challenge []byte) (done bool, response []byte, err error) {
+	// Redpanda responds to the ticket with an empty message, and makes its offer only after an empty reply.
+	if len(challenge) == 0 && !s.hasAcknowledged {
+		s.hasAcknowledged = true
+		return false, []byte{}, nil
+	}
 	response, err = s.login.Finish(challenge)
 	return true, response, err
 }

@@ -10,11 +10,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/security/auth/certs"
-	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 )
 
 // ReadSourceProperties reads the client properties of a mirror's source, and returns them with the addresses to connect
@@ -75,7 +73,8 @@ func newUnlistedError(path, addr string) error {
 
 // SourceOptions is ConnectionOptions for a client that outlives its certificates: each connection reads the keystores and
 // truststores again, and fails if it cannot. dial opens the TCP connections. It fails for an invalid protocol or SASL setting.
-func SourceOptions(p config.Map, dial func(ctx context.Context, network, addr string) (net.Conn, error), warn certs.Warn) ([]kgo.Opt, error) {
+func (l *Logins) SourceOptions(p config.Map, dial func(ctx context.Context, network, addr string) (net.Conn, error), warn certs.Warn,
+) ([]kgo.Opt, error) {
 	protocol, err := ParseProtocol(p)
 	if err != nil {
 		return nil, err
@@ -108,33 +107,12 @@ func SourceOptions(p config.Map, dial func(ctx context.Context, network, addr st
 	if !protocol.UsesSASL() {
 		return opts, nil
 	}
-	mechanism, err := newMechanism(p, warn)
+	login, err := l.find(p, tokenTimeout, warn)
 	if err != nil {
 		return nil, err
 	}
-	if mechanism.Name() == sasl.OAuthBearer {
-		mechanism = reloadingMechanism{p, warn}
-	}
-	return append(opts, kgo.SASL(mechanism)), nil
+	return append(opts, useLogin(login)...), nil
 }
 
 // handshakeTimeout is as long as kgo waits for a response. On a saturated link, each round trip can take seconds.
 const handshakeTimeout = 10 * time.Second
-
-// reloadingMechanism reads the stores for OAUTHBEARER's token endpoint at each login.
-type reloadingMechanism struct {
-	properties config.Map
-	warn       certs.Warn
-}
-
-// Name implements sasl.Mechanism.
-func (m reloadingMechanism) Name() string { return MechanismName(m.properties) }
-
-// Authenticate implements sasl.Mechanism. It fails if a store cannot be read, or if there is no token.
-func (m reloadingMechanism) Authenticate(ctx context.Context, host string) (kgosasl.Session, []byte, error) {
-	mechanism, err := newMechanism(m.properties, m.warn)
-	if err != nil {
-		return nil, nil, err
-	}
-	return mechanism.Authenticate(ctx, host)
-}

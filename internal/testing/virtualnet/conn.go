@@ -206,6 +206,12 @@ func Throttle(c net.Conn, bytesPerSecond int, delay time.Duration) {
 	})
 }
 
+// FindPeer returns the host at the other end of c, which must come from this package.
+func FindPeer(c net.Conn) *Host {
+	host, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // The address is always valid.
+	return c.(*conn).net.Host(host)
+}
+
 // CountConnections returns the number of connections that the listener that c has dialed has open, including c. c must
 // come from this package.
 func CountConnections(c net.Conn) (count int) {

@@ -17,6 +17,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -26,8 +27,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/admin/envelope"
-	"github.com/travisjeffery/jocko/internal/security/auth/kerberos"
 	"github.com/travisjeffery/jocko/internal/security/clientconfig"
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 // Options configures the connection to a cluster.
@@ -66,7 +67,16 @@ type Client struct {
 // Open retries until the timeout and then returns an *UnreachableError. It returns a *SeedError if the options are
 // invalid.
 func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
+	responses := new(responseHook)
+	if warn := o.OnNoResponse; warn != nil {
+		o.OnNoResponse = func() {
+			if !responses.hasAny.Load() { // Otherwise the client may be waiting for an identity provider.
+				warn()
+			}
+		}
+	}
 	wire, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.WithHooks(responses),
 		kgo.MaxVersions(envelope.Versions()),
 		kgo.SeedBrokers(o.Seeds...),
 		kgo.ClientID(o.Name),
@@ -90,6 +100,16 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 	c := Wrap(wire)
 	c.SetTimeoutMillis(o.TimeoutMillis())
 	return c, nil
+}
+
+// responseHook records whether a broker has responded to a client.
+type responseHook struct{ hasAny atomic.Bool }
+
+// OnBrokerRead implements kgo.HookBrokerRead.
+func (h *responseHook) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
+	if err == nil {
+		h.hasAny.Store(true)
+	}
 }
 
 // Wrap returns a Client that uses an existing franz-go client. For admin operations, that must come from Open or have the options
@@ -140,11 +160,11 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 			return ctx.Err()
 		case IsRejected(err):
 			return err
-		case attemptCtx.Err() == nil && !isTimeout(err):
+		case isMissingCredential(err), attemptCtx.Err() == nil && !isTimeout(err):
 			// A dial that starts near the deadline may time out before the context reports that it has expired.
 			last = err // Keep the underlying cause rather than the deadline error.
 		}
-		if attemptCtx.Err() != nil && errors.Is(last, kerberos.ErrKDCPending) {
+		if attemptCtx.Err() != nil && isMissingCredential(last) {
 			return last // the broker has responded
 		}
 		if attemptCtx.Err() != nil || closedByPeer(err) || isNotKafka(err) {
@@ -220,10 +240,14 @@ const CheckProtocol = "check that it is a Kafka listener, and whether it require
 func (e *UnreachableError) ProtocolMismatch() bool { return closedByPeer(e.Err) || isNotKafka(e.Err) }
 
 // IsConnectionError reports whether err means that a broker could not be reached, closed the connection, or rejected the
-// TLS handshake or the login.
+// TLS handshake or the login, or that there was no credential for the login.
 func IsConnectionError(err error) bool {
-	return errors.As(err, new(*UnreachableError)) || errors.As(err, new(*net.OpError)) || closedByPeer(err) || IsRejected(err)
+	return errors.As(err, new(*UnreachableError)) || errors.As(err, new(*net.OpError)) || closedByPeer(err) || IsRejected(err) ||
+		isMissingCredential(err)
 }
+
+// isMissingCredential reports whether a token endpoint or a KDC has supplied nothing to log in with.
+func isMissingCredential(err error) bool { return errors.As(err, new(*renewal.Error)) }
 
 // isTimeout reports whether a deadline of a context or of a connection has expired.
 func isTimeout(err error) bool {
@@ -238,8 +262,11 @@ func IsRejected(err error) bool {
 }
 
 func isLoginRejected(err error) bool {
+	if failure, ok := errors.AsType[*renewal.Error](err); ok {
+		return failure.IsRefusal
+	}
 	return errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||
-		errors.Is(err, kerr.IllegalSaslState) || errors.As(err, new(kerberos.TicketError))
+		errors.Is(err, kerr.IllegalSaslState)
 }
 
 // isNotKafka reports whether the peer responded in another protocol, such as HTTP, whose first bytes are not a valid

@@ -25,7 +25,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/oauth2"
+
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 
 	"github.com/travisjeffery/jocko/internal/base/redact"
 )
@@ -160,8 +161,8 @@ func simplifyError(err error) string {
 		return "the peer does not use TLS"
 	case *url.Error:
 		return e.URL + ": " + ErrorText(e.Err)
-	case *oauth2.RetrieveError:
-		return strings.TrimSuffix("the token endpoint responded with "+e.Response.Status+": "+e.ErrorCode, ": ")
+	case *renewal.Error:
+		return ErrorText(e.Err)
 	}
 	switch err {
 	case context.DeadlineExceeded, os.ErrDeadlineExceeded:

@@ -55,7 +55,7 @@ func NewAcceptor(options AcceptorOptions) (_ *Acceptor, err error) {
 	return a, nil
 }
 
-// Service returns the principal for which the Acceptor accepts tickets.
+// Service returns the principal whose keys decide which tickets the Acceptor accepts.
 func (a *Acceptor) Service() Principal { return a.service }
 
 // DefaultRealm returns the default_realm of krb5.conf or, without that setting, the realm of the service.

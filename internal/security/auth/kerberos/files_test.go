@@ -165,13 +165,13 @@ func TestInitiatorKeepsItsTicketWhileNoNewOneIsAvailable(t *testing.T) {
 		b.Key.Password, b.Key.Version = "second", 2
 		b.WriteKeytab(b.Key)
 		renew()
-		expectLoginAfter(ticketReuse) // with a ticket for the new key
+		expectLoginAfter(0) // with a ticket for the new key
 
 		writeFile(t, cache, "")
 		expectLoginAfter(50 * time.Minute)
 		time.Sleep(10 * time.Minute)
 		expectError(t, login(), cache)
 		renew()
-		expectLoginAfter(failureBackoff)
+		expectLoginAfter(0)
 	})
 }

@@ -1,16 +1,19 @@
 package kerberos
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/jcmturner/gokrb5/v8/gssapi"
-	"github.com/jcmturner/gokrb5/v8/types"
-	"golang.org/x/sync/singleflight"
+	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
+
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 // InitiatorOptions configures an Initiator. At least one of UseTicketCache and UseKeytab must be set. With both, the keytab is used
@@ -26,29 +29,20 @@ type InitiatorOptions struct {
 	ConfigFile  string // path of krb5.conf; "" selects KRB5_CONFIG or DefaultConfigFile
 }
 
-// Initiator logs a client in to brokers. It reads its files again whenever it needs a new ticket, so it uses a renewed keytab or
-// ticket cache without a restart. It is safe for concurrent use, and needs no closing.
+// Initiator logs a client in to brokers. It keeps its tickets until they near their expiry. It reads its files at every login, so it uses
+// a renewed keytab or ticket cache without a restart. It is safe for concurrent use, and needs no closing.
 type Initiator struct {
-	options  InitiatorOptions
-	requests singleflight.Group // by the broker's host
+	options    InitiatorOptions
+	tgt        renewal.Cache[credential] // the ticket-granting ticket that the keytab has got
+	responsive atomic.Pointer[endpoint]  // see kdcTransport
 
 	mu      sync.Mutex
-	tickets map[string]ticketRequest // by the broker's host
-}
-
-// ticketRequest is the outcome of the last request for a broker's ticket.
-type ticketRequest struct {
-	ticket   credential // if the request failed, the previous ticket, which may be missing or expired
-	err      error
-	repeatAt time.Time
+	tickets map[string]*renewal.Cache[credential] // by the broker's host
 }
 
 const (
-	// ticketReuse limits how long a ticket is used while the KDC can issue a new one. A broker rejects an older ticket if its
-	// keytab has been replaced meanwhile.
-	ticketReuse = time.Minute
-	// failureBackoff is the time between failed requests. Failed logins can lock an account at the KDC.
-	failureBackoff = 10 * time.Second
+	// ticketTimeout limits all requests to DNS and to KDCs for one ticket.
+	ticketTimeout = 15 * time.Second
 	// kdcWait is how long a login waits for the KDC before it uses the previous ticket or fails. A broker does not wait long
 	// for a client that has begun to log in.
 	kdcWait = 3 * time.Second
@@ -59,90 +53,116 @@ func NewInitiator(options InitiatorOptions) (*Initiator, error) {
 	if _, err := readClientFiles(options); err != nil {
 		return nil, err
 	}
-	return &Initiator{options: options, tickets: make(map[string]ticketRequest)}, nil
+	return &Initiator{options: options, tickets: make(map[string]*renewal.Cache[credential])}, nil
 }
 
-// ClientLogin is the client's side of one login.
-type ClientLogin struct{ context securityContext }
-
-// TicketError reports that a client has no ticket for a broker, because its files are unusable, or because the KDC has rejected the
-// request or is unreachable. An Initiator returns the same error until failureBackoff has passed.
-type TicketError struct{ error }
-
-// ErrKDCPending reports that a request to the KDC is still in progress. A later login uses the result of that request.
-var ErrKDCPending = errors.New("no Kerberos KDC has responded yet: check the KDCs in krb5.conf")
-
-// Begin starts a login to the broker on a host, and returns the client's first message. It fails with a TicketError or ErrKDCPending.
+// Begin starts a login to the broker on a host, and returns the client's first message. It fails with a *renewal.Error if there is no
+// ticket. A request to the KDC may then still be in progress, and a later login uses its result.
 func (i *Initiator) Begin(ctx context.Context, host string) (*ClientLogin, []byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, kdcWait)
 	defer cancel()
-	var isPending bool
-	select {
-	case <-i.requests.DoChan(host, func() (any, error) { i.refreshTicket(host); return nil, nil }):
-	case <-ctx.Done():
-		isPending = true
+	files, err := readClientFiles(i.options)
+	ticket, err := i.findTicket(host).Get(ctx, i.newTicketRequest(files, err, host))
+	if err != nil {
+		return nil, nil, err
 	}
-	switch last := i.lastRequest(host); {
-	case last.ticket.isValid():
-		return beginLogin(last.ticket)
-	case isPending:
-		return nil, nil, ErrKDCPending
-	case last.err != nil:
-		return nil, nil, TicketError{last.err}
-	}
-	return nil, nil, TicketError{errors.New("the new Kerberos ticket has already expired: check this host's clock")}
+	return beginLogin(ticket)
 }
 
-func (i *Initiator) lastRequest(host string) ticketRequest {
+// NoteRejection reports that the broker on a host has rejected a login. Its keytab may have been replaced, so its ticket is renewed early.
+func (i *Initiator) NoteRejection(host string) { i.findTicket(host).NoteRejection() }
+
+// Renew is renewal.Cache.Renew for the tickets of all brokers.
+func (i *Initiator) Renew() (failure *renewal.Error) {
+	files, err := readClientFiles(i.options)
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	for _, host := range slices.Sorted(maps.Keys(i.tickets)) {
+		failure = cmp.Or(failure, i.tickets[host].Renew(i.newTicketRequest(files, err, host)))
+	}
+	if files.keys == nil {
+		return failure
+	}
+	return cmp.Or(i.tgt.Renew(i.newTGTRequest(files)), failure)
+}
+
+func (i *Initiator) findTicket(host string) *renewal.Cache[credential] {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.tickets[host] == nil {
+		i.tickets[host] = new(renewal.Cache[credential])
+	}
 	return i.tickets[host]
 }
 
-// refreshTicket requests a ticket for the broker on a host, unless the last request is recent.
-func (i *Initiator) refreshTicket(host string) {
-	last := i.lastRequest(host)
-	if time.Now().Before(last.repeatAt) {
-		return
+// newRequest returns the request for a ticket that get returns.
+func newRequest(files clientFiles, get func(context.Context) (credential, error)) renewal.Request[credential] {
+	getSafely := func(ctx context.Context) (_ credential, err error) {
+		defer recoverFromMalformed("the reply of the Kerberos KDC", &err)
+		return get(ctx)
 	}
-	ticket, err := getServiceTicket(i.options, host)
-	outcome := ticketRequest{ticket: ticket, repeatAt: time.Now().Add(min(ticketReuse, time.Until(ticket.expiry)/2))}
-	if err != nil {
-		outcome = ticketRequest{ticket: last.ticket, err: err, repeatAt: time.Now().Add(failureBackoff)}
+	return renewal.Request[credential]{
+		Service: "the Kerberos KDC", Timeout: ticketTimeout, Version: files.version,
+		Send: func(ctx context.Context) (credential, time.Time, error) {
+			ticket, err := getSafely(ctx)
+			if err == nil && !ticket.isValid() {
+				err = errors.New("the new Kerberos ticket has already expired: check this host's clock")
+			}
+			return ticket, ticket.expiry, markRefusal(err)
+		},
 	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.tickets[host] = outcome
 }
 
-// beginLogin returns the AP-REQ for a ticket. The request needs no AP-REP: it has a new random subkey, so the broker's signature
-// with that subkey already proves that the broker could decrypt the ticket.
-func beginLogin(ticket credential) (_ *ClientLogin, token []byte, err error) {
-	defer recoverFromMalformed("the Kerberos ticket", &err)
-	authenticator, err := types.NewAuthenticator(ticket.client.Realm, ticket.client.nameWithoutRealm())
-	if err != nil {
-		return nil, nil, err
-	}
-	authenticator.Cksum = encodeContextFlags(gssapi.ContextFlagInteg | gssapi.ContextFlagConf)
-	authenticator.SubKey = types.EncryptionKey{KeyType: ticket.sessionKey.KeyType, KeyValue: make([]byte, len(ticket.sessionKey.KeyValue))}
-	rand.Read(authenticator.SubKey.KeyValue)
-	message, err := ticket.encodeAPReq(authenticator)
-	if err != nil {
-		return nil, nil, err
-	}
-	login := &ClientLogin{securityContext{key: authenticator.SubKey, sequenceNumber: uint32(authenticator.SeqNumber)}}
-	return login, encodeContextToken(apReqPrefix, message), nil
+func (i *Initiator) newTGTRequest(files clientFiles) renewal.Request[credential] {
+	return newRequest(files, func(ctx context.Context) (credential, error) {
+		tgt, err := i.newKDCClient(files).requestTGT(ctx, files.keys)
+		if err != nil {
+			return credential{}, fmt.Errorf("logging in to Kerberos as %s: %w", files.client, err)
+		}
+		return tgt, nil
+	})
 }
 
-// Finish verifies the broker's message, and returns the client's last message. It fails if the broker has not proved its identity.
-func (l *ClientLogin) Finish(challenge []byte) (_ []byte, err error) {
-	defer recoverFromMalformed("the broker's Kerberos token", &err)
-	layers, err := l.context.verifySecurityLayers(challenge, sentByAcceptor)
-	if err != nil {
-		return nil, fmt.Errorf("the broker did not prove its Kerberos identity: %w", err)
+// newTicketRequest takes the results of readClientFiles. With unusable files, the request fails, and the previous ticket stays in use.
+func (i *Initiator) newTicketRequest(files clientFiles, filesErr error, host string) renewal.Request[credential] {
+	return newRequest(files, func(ctx context.Context) (credential, error) {
+		if filesErr != nil {
+			return credential{}, filesErr
+		}
+		ticket, isCached := files.cache.find(files.findService(i.options.ServiceName, host))
+		if !isCached {
+			var err error
+			if ticket, err = i.requestTicket(ctx, files, files.findService(i.options.ServiceName, qualifyHost(ctx, host))); err != nil {
+				return credential{}, err
+			}
+		}
+		if err := files.config.checkSessionKeyType(ticket.sessionKey.KeyType); err != nil {
+			return credential{}, fmt.Errorf("the Kerberos ticket for %s is unusable: %w", ticket.service, err)
+		}
+		return ticket, nil
+	})
+}
+
+// requestTicket gets a ticket-granting ticket from the ticket cache or with the keytab, and exchanges it for a service's ticket.
+func (i *Initiator) requestTicket(ctx context.Context, files clientFiles, service Principal) (_ credential, err error) {
+	tgt, isCached := files.cache.find(ticketGrantingService(files.client.Realm, files.client.Realm))
+	switch {
+	case isCached:
+	case files.keys == nil:
+		return credential{}, fmt.Errorf("the ticket cache %s has no valid ticket-granting ticket: run kinit", files.cache.path)
+	default:
+		// A service's ticket expires with the TGT, so a TGT that is due for renewal would not extend it.
+		if tgt, err = i.tgt.GetRenewed(ctx, i.newTGTRequest(files)); err != nil {
+			return credential{}, err
+		}
 	}
-	if layers&noSecurityLayer == 0 {
-		return nil, errors.New("the broker requires a GSSAPI security layer, which is not supported")
+	ticket, err := i.newKDCClient(files).requestServiceTicket(ctx, tgt, service)
+	if errors.As(err, new(kdcError)) && !hasKDCCode(err, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN) {
+		i.tgt.NoteRejection() // The KDC may have changed its own key, or revoked the TGT.
 	}
-	return l.context.signNoSecurityLayer(sentByInitiator)
+	return ticket, err
+}
+
+func (i *Initiator) newKDCClient(files clientFiles) *kdcClient {
+	return &kdcClient{kdcTransport{files.config, &i.responsive}, files.client}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 )
 
-// kdcClient requests tickets for one principal. It is not safe for concurrent use.
+// kdcClient requests tickets for one principal.
 type kdcClient struct {
 	kdcTransport
 	client Principal
@@ -31,8 +31,6 @@ type kdcClient struct {
 // requestedLifetime is the default of kinit. A KDC shortens it to its own limit.
 const requestedLifetime = 24 * time.Hour
 
-var errWrongKey = errors.New("the key in the keytab differs from the key that the KDC has: install the principal's current keytab")
-
 // requestTGT logs in with a result of readKeytab, and returns a ticket-granting ticket (TGT) for the client's own realm (RFC 4120,
 // section 3.1). Key versions are ignored, as in kinit and Java, because keytabs for Active Directory often have a wrong version.
 func (c *kdcClient) requestTGT(ctx context.Context, keys *keytab.Keytab) (credential, error) {
@@ -40,8 +38,6 @@ func (c *kdcClient) requestTGT(ctx context.Context, keys *keytab.Keytab) (creden
 	for _, entry := range slices.Backward(keys.Entries) {
 		newestKeys[entry.Key.KeyType] = entry.Key
 	}
-	// The KDC encrypts its reply with the first of the requested types for which the client has a key, so the keytab's types come
-	// first. The KDC may need one of the other types for the session key.
 	var inKeytab, others []int32
 	for _, id := range c.config.permitted {
 		if _, ok := newestKeys[id]; ok {
@@ -50,34 +46,42 @@ func (c *kdcClient) requestTGT(ctx context.Context, keys *keytab.Keytab) (creden
 			others = append(others, id)
 		}
 	}
+	// A KDC may need one of the other types for the session key. MIT's KDC encrypts its reply with the first type for which the client has
+	// a key, but Samba selects the strongest.
+	tgt, err := c.requestTGTWithTypes(ctx, newestKeys, slices.Concat(inKeytab, others))
+	if errors.As(err, new(missingKeyError)) {
+		retried, retryErr := c.requestTGTWithTypes(ctx, newestKeys, inKeytab)
+		if !hasKDCCode(retryErr, errorcode.KDC_ERR_ETYPE_NOSUPP) { // Otherwise the first error names the type that is needed.
+			return retried, retryErr
+		}
+	}
+	return tgt, err
+}
+
+func (c *kdcClient) requestTGTWithTypes(ctx context.Context, newestKeys map[int32]types.EncryptionKey, requested []int32) (credential, error) {
 	request := messages.ASReq{KDCReqFields: newKDCRequest(msgtype.KRB_AS_REQ, ticketGrantingService(c.client.Realm, c.client.Realm))}
-	request.ReqBody.CName, request.ReqBody.EType = c.client.nameWithoutRealm(), append(inKeytab, others...)
+	request.ReqBody.CName, request.ReqBody.EType = c.client.nameWithoutRealm(), requested
 
 	var reply messages.ASRep
-	err := c.exchange(ctx, c.client.Realm, &request, &reply)
+	err := c.exchange(ctx, c.client.Realm, &request, &reply, nextEndpointDelay)
 	if rejection, ok := errors.AsType[kdcError](err); ok && rejection.code == errorcode.KDC_ERR_PREAUTH_REQUIRED {
 		if request.PAData, err = encryptTimestamp(rejection.details, newestKeys); err != nil {
 			return credential{}, err
 		}
-		err = c.exchange(ctx, c.client.Realm, &request, &reply)
+		err = c.exchange(ctx, c.client.Realm, &request, &reply, keyProofDelay)
 	}
 	if err != nil {
 		return credential{}, err
 	}
 	key, ok := newestKeys[reply.EncPart.EType]
 	if !ok {
-		return credential{}, newMissingKeyError(reply.EncPart.EType)
+		return credential{}, missingKeyError{reply.EncPart.EType}
 	}
 	tgt, ok := openReply(&reply.KDCRepFields, request.ReqBody.Nonce, key, keyusage.AS_REP_ENCPART)
 	if !ok {
 		return credential{}, errWrongKey
 	}
 	return tgt, nil
-}
-
-func newMissingKeyError(id int32) error {
-	t, _ := findEncryptionType(id)
-	return fmt.Errorf("the KDC uses the encryption type %s for this principal, but the keytab has no usable key of that type", t.names[0])
 }
 
 // encryptTimestamp returns the proof of the client's key that a KDC demands before it issues a TGT (RFC 4120, section 5.2.7.2).
@@ -95,7 +99,7 @@ func encryptTimestamp(demand []byte, keys map[int32]types.EncryptionKey) (types.
 	}
 	i := slices.IndexFunc(offered, func(o types.ETypeInfo2Entry) bool { return len(keys[o.EType].KeyValue) > 0 })
 	if i < 0 {
-		return nil, newMissingKeyError(offered[0].EType)
+		return nil, missingKeyError{offered[0].EType}
 	}
 	timestamp, err := types.GetPAEncTSEncAsnMarshalled()
 	if err != nil {
@@ -124,6 +128,11 @@ func (c *kdcClient) requestServiceTicket(ctx context.Context, tgt credential, se
 			wanted = Principal{service.Components, realm}
 		}
 		ticket, err := c.requestWithTGT(ctx, tgt, wanted)
+		if !hasReachedRealm && hasKDCCode(err, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN) {
+			if onPath, ok := c.requestTGTOnPath(ctx, tgt, service.Realm); ok {
+				ticket, err = onPath, nil
+			}
+		}
 		if err != nil {
 			return credential{}, fmt.Errorf("requesting a Kerberos ticket for %s: %w", wanted, err)
 		}
@@ -133,6 +142,19 @@ func (c *kdcClient) requestServiceTicket(ctx context.Context, tgt credential, se
 		tgt = ticket
 	}
 	return credential{}, fmt.Errorf("requesting a Kerberos ticket for %s: the KDCs refer to each other in a loop", service)
+}
+
+// requestTGTOnPath is for a KDC that knows no way to the target realm. It returns a TGT for the furthest realm on the client's own path
+// that this KDC trusts.
+func (c *kdcClient) requestTGTOnPath(ctx context.Context, tgt credential, target string) (_ credential, ok bool) {
+	realm := tgt.service.Components[1]
+	path := c.config.findRealmsBetween(c.client.Realm, target)
+	for _, next := range slices.Backward(path[slices.Index(path, realm)+1:]) {
+		if ticket, err := c.requestWithTGT(ctx, tgt, ticketGrantingService(next, realm)); err == nil {
+			return ticket, true
+		}
+	}
+	return credential{}, false
 }
 
 // requestWithTGT sends one request to the KDC of the service's realm (RFC 4120, section 3.3). The KDC may respond with a TGT for
@@ -147,7 +169,7 @@ func (c *kdcClient) requestWithTGT(ctx context.Context, tgt credential, service 
 	}
 	request.PAData = types.PADataSequence{{PADataType: patype.PA_TGS_REQ, PADataValue: proof}}
 	var reply messages.TGSRep
-	if err := c.exchange(ctx, service.Realm, &request, &reply); err != nil {
+	if err := c.exchange(ctx, service.Realm, &request, &reply, nextEndpointDelay); err != nil {
 		return credential{}, err
 	}
 	ticket, ok := openReply(&reply.KDCRepFields, request.ReqBody.Nonce, tgt.sessionKey, keyusage.TGS_REP_ENCPART_SESSION_KEY)
@@ -193,19 +215,20 @@ func newKDCRequest(messageType int, service Principal) messages.KDCReqFields {
 	}}
 }
 
-// exchange sends a request to a KDC of a realm, and decodes the reply. If the KDC rejects the request, the error is a kdcError.
+// exchange sends a request to a KDC of a realm, and decodes the reply. If the KDC rejects the request, the error is a kdcError. For
+// firstDelay, see kdcTransport.send.
 func (c *kdcClient) exchange(ctx context.Context, realm string, request interface{ Marshal() ([]byte, error) },
-	reply interface{ Unmarshal([]byte) error },
+	reply interface{ Unmarshal([]byte) error }, firstDelay time.Duration,
 ) error {
 	encoded, err := request.Marshal()
 	if err != nil {
 		return err
 	}
-	if encoded, err = c.send(ctx, realm, encoded); err != nil {
+	if encoded, err = c.send(ctx, realm, encoded, firstDelay); err != nil {
 		return err
 	}
-	if rejection := new(messages.KRBError); rejection.Unmarshal(encoded) == nil {
-		return kdcError{code: rejection.ErrorCode, details: rejection.EData}
+	if rejection, ok := decodeKDCError(encoded); ok {
+		return rejection
 	}
 	if reply.Unmarshal(encoded) != nil {
 		return errors.New("the KDC's reply is malformed")
@@ -226,25 +249,4 @@ func openReply(reply *messages.KDCRepFields, nonce int, key types.EncryptionKey,
 		client: Principal{reply.CName.NameString, reply.CRealm}, service: Principal{part.SName.NameString, part.SRealm},
 		ticket: reply.Ticket, sessionKey: part.Key, expiry: part.EndTime,
 	}, true
-}
-
-// kdcError is a KDC's rejection of a request.
-type kdcError struct {
-	code    int32
-	details []byte // the field e-data
-}
-
-func (e kdcError) Error() string {
-	switch e.code {
-	case errorcode.KDC_ERR_PREAUTH_FAILED:
-		return errWrongKey.Error()
-	case errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN:
-		return "the KDC does not know this principal"
-	case errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN:
-		return "the KDC does not know this principal: check the broker's host name, sasl.kerberos.service.name, and the section " +
-			"[domain_realm] of krb5.conf"
-	case errorcode.KRB_AP_ERR_SKEW:
-		return "the clocks of this host and of the KDC differ too much"
-	}
-	return "the KDC responded with the error " + errorcode.Lookup(e.code)
 }

@@ -137,11 +137,12 @@ func TestChecksEachPartOfALogin(t *testing.T) {
 		change func(*attempt)
 		want   string // "" if the login succeeds
 	}{
-		"unchanged":             {func(*attempt) {}, ""},
-		"service in upper case": {func(a *attempt) { a.changeRequest = func(r *messages.APReq) { r.Ticket.SName.NameString[0] = "KAFKA" } }, ""},
-		"wrong key version":     {func(a *attempt) { a.ticket.ServiceKey.Version = 7 }, ""},
-		"expired within skew":   {func(a *attempt) { shift(&a.ticket.EndTime, -4) }, ""},
-		"clock within skew":     {func(a *attempt) { shift(&a.authenticator.CTime, 4) }, ""},
+		"unchanged":               {func(*attempt) {}, ""},
+		"service in upper case":   {func(a *attempt) { a.changeRequest = func(r *messages.APReq) { r.Ticket.SName.NameString[0] = "KAFKA" } }, ""},
+		"alias with the same key": {func(a *attempt) { a.changeRequest = func(r *messages.APReq) { r.Ticket.SName.NameString[1] = "alias" } }, ""},
+		"wrong key version":       {func(a *attempt) { a.ticket.ServiceKey.Version = 7 }, ""},
+		"expired within skew":     {func(a *attempt) { shift(&a.ticket.EndTime, -4) }, ""},
+		"clock within skew":       {func(a *attempt) { shift(&a.authenticator.CTime, 4) }, ""},
 		"rotated as by Windows": {func(a *attempt) {
 			a.changeSelection = func(m []byte) []byte {
 				m[7] = 12
@@ -160,15 +161,19 @@ func TestChecksEachPartOfALogin(t *testing.T) {
 		"clock behind":           {func(a *attempt) { shift(&a.authenticator.CTime, -6) }, "behind the broker's"},
 		"clock centuries behind": {func(a *attempt) { a.authenticator.CTime = time.Date(1601, 1, 1, 0, 0, 0, 0, time.UTC) }, "behind the broker's"},
 		"other service":          {func(a *attempt) { a.ticket.ServiceKey.Name = "HTTP/broker.example.com" }, `for the service "HTTP/broker.example.com@`},
-		"other issuer":           {func(a *attempt) { a.changeRequest = func(r *messages.APReq) { r.Ticket.Realm = "EVIL" } }, `@EVIL", but this listener`},
-		"forged":                 {func(a *attempt) { a.ticket.ServiceKey.Password = "guess" }, "no key in the keytab decrypts"},
-		"missing key type":       {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.AES128_CTS_HMAC_SHA1_96 }, "no key of that type"},
-		"weak ticket":            {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.RC4_HMAC }, "rc4-hmac is weak"},
-		"weak session key":       {func(a *attempt) { a.ticket.Key = rc4Key }, "session key is unusable"},
-		"weak subkey":            {func(a *attempt) { a.authenticator.SubKey = rc4Key }, "subkey is unusable"},
-		"claims a realm":         {func(a *attempt) { a.authenticator.CRealm = "ADMIN" }, `claims to be "alice@ADMIN"`},
-		"claims a name":          {func(a *attempt) { a.authenticator.CName = types.NewPrincipalName(1, "admin") }, `claims to be "admin@`},
-		"not for GSSAPI":         {func(a *attempt) { a.authenticator.Cksum = types.Checksum{} }, "no GSSAPI checksum"},
+		"other issuer": {func(a *attempt) {
+			a.ticket.ServiceKey.Password = "guess"
+			a.changeRequest = func(r *messages.APReq) { r.Ticket.Realm = "EVIL" }
+		}, `@EVIL", and this listener`},
+		"through a foreign realm": {func(a *attempt) { a.ticket.Transited.Contents = []byte("EVIL") }, `through the realm "EVIL"`},
+		"forged":                  {func(a *attempt) { a.ticket.ServiceKey.Password = "guess" }, "no key in the keytab decrypts"},
+		"missing key type":        {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.AES128_CTS_HMAC_SHA1_96 }, "no key of that type"},
+		"weak ticket":             {func(a *attempt) { a.ticket.ServiceKey.Type = etypeID.RC4_HMAC }, "rc4-hmac is weak"},
+		"weak session key":        {func(a *attempt) { a.ticket.Key = rc4Key }, "session key is unusable"},
+		"weak subkey":             {func(a *attempt) { a.authenticator.SubKey = rc4Key }, "subkey is unusable"},
+		"claims a realm":          {func(a *attempt) { a.authenticator.CRealm = "ADMIN" }, `claims to be "alice@ADMIN"`},
+		"claims a name":           {func(a *attempt) { a.authenticator.CName = types.NewPrincipalName(1, "admin") }, `claims to be "admin@`},
+		"not for GSSAPI":          {func(a *attempt) { a.authenticator.Cksum = types.Checksum{} }, "no GSSAPI checksum"},
 		"stolen ticket": {func(a *attempt) {
 			a.changeRequest = func(r *messages.APReq) { r.EncryptedAuthenticator.Cipher[0] ^= 1 }
 		}, "not encrypted with the ticket's session key"},

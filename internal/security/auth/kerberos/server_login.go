@@ -121,10 +121,18 @@ func (l *ServerLogin) acceptRequest(token []byte) ([]byte, error) {
 }
 
 // decryptTicket sets the ticket's DecryptedEncPart. It fails unless the ticket is encrypted with one of the service's keys.
+//
+// As in Java, the name in the ticket only explains a failure. It lies outside the encrypted part, and an account of Active Directory has
+// the same keys for all of its names.
 func (a *Acceptor) decryptTicket(ticket *messages.Ticket) error {
-	if service := (Principal{ticket.SName.NameString, ticket.Realm}); !service.equalFold(a.service) {
-		return fmt.Errorf("the ticket is for the service %.256q, but this listener is %s", service, a.service)
+	err := a.tryKeys(ticket)
+	if service := (Principal{ticket.SName.NameString, ticket.Realm}); err != nil && !service.equalFold(a.service) {
+		return fmt.Errorf("the ticket is for the service %.256q, and this listener has only the keys of %s (%w)", service, a.service, err)
 	}
+	return err
+}
+
+func (a *Acceptor) tryKeys(ticket *messages.Ticket) error {
 	if err := a.config.checkEncryptionType(ticket.EncPart.EType); err != nil {
 		return fmt.Errorf("the ticket is unusable: %w", err)
 	}
@@ -169,7 +177,7 @@ func (a *Acceptor) checkTicket(ticket *messages.EncTicketPart, now time.Time) er
 	if err := a.config.checkSessionKeyType(ticket.Key.KeyType); err != nil {
 		return fmt.Errorf("the ticket's session key is unusable: %w", err)
 	}
-	return nil
+	return a.checkTransitedRealms(ticket)
 }
 
 // checkAuthenticator returns an error unless a decrypted authenticator is recent, and names the client of the ticket.

@@ -11,11 +11,14 @@ import (
 	"strings"
 
 	"github.com/jcmturner/gokrb5/v8/credentials"
+
+	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 // ticketCache is the contents of a file that kinit wrote.
 type ticketCache struct {
 	path    string
+	version string // see renewal.FileVersion
 	owner   Principal
 	tickets []credential // only those that have not expired
 }
@@ -39,6 +42,7 @@ func readTicketCache(name, principal string, cfg *krb5Config) (_ *ticketCache, e
 		return nil, fmt.Errorf("the Kerberos ticket cache %s is not a file, and other types are not supported: %s", name, advice)
 	}
 	cache := &ticketCache{path: trimFilePrefix(name)}
+	cache.version = renewal.FileVersion(cache.path)
 	defer recoverFromMalformed("the Kerberos ticket cache "+cache.path, &err)
 	data, err := os.ReadFile(cache.path)
 	if errors.Is(err, fs.ErrNotExist) {
