@@ -16,12 +16,14 @@ import (
 )
 
 // The brokers are in homeRealm, whose KDC accepts the users of partnerRealm and guestRealm. The brokers' rules give no name to the
-// users of guestRealm. partnerRealm trusts distantRealm, whose users thus reach the brokers through two trusts.
+// users of guestRealm. partnerRealm trusts distantRealm, whose users thus reach the brokers through two trusts. So do
+// the users of farRealm, but only the clients' and the brokers' krb5.conf has their path.
 const (
 	homeRealm    = kerberostest.Realm
 	partnerRealm = "PARTNER.COM"
 	guestRealm   = "GUEST.COM"
 	distantRealm = "DISTANT.PARTNER.COM"
+	farRealm     = "FAR.ORG"
 )
 
 // ticketLifetime is the lifetime of the tickets of addShortLivedUser.
@@ -30,9 +32,10 @@ const ticketLifetime = 12 * time.Second
 // kdc is a KDC of MIT Kerberos on loopback, which serves all of these realms.
 type kdc struct {
 	*daemon
-	t          *testing.T
-	dir        string
-	configFile string // krb5.conf
+	t             *testing.T
+	dir           string
+	configFile    string // krb5.conf of the clients and the brokers
+	ownConfigFile string // that of the KDC
 	// service has the brokers' keytab, and can issue tickets that the KDC would not.
 	service *kerberostest.Service
 }
@@ -42,21 +45,22 @@ func startKDC(t *testing.T) *kdc {
 	tier.RequirePrograms(t, "krb5kdc", "kdb5_util", "kadmin.local", "kinit", "kcat")
 	k := &kdc{t: t, dir: t.TempDir(), service: kerberostest.NewService(t, "localhost")}
 	addr := ports.FreeAddr(t)
-	realms := []string{homeRealm, partnerRealm, guestRealm, distantRealm}
+	realms := []string{homeRealm, partnerRealm, guestRealm, distantRealm, farRealm}
 	text := "[libdefaults]\n default_realm = " + homeRealm + "\n dns_lookup_kdc = false\n" +
 		"[domain_realm]\n localhost = " + homeRealm + "\n[logging]\n kdc = STDERR\n" +
 		"[capaths]\n " + distantRealm + " = {\n  " + homeRealm + " = " + partnerRealm + "\n }\n[realms]\n"
 	for _, realm := range realms {
 		text += fmt.Sprintf(" %s = {\n  kdc = %s\n  kdc_listen = %[2]s\n  kdc_tcp_listen = %[2]s\n  database_name = %[3]s\n"+
-			"  key_stash_file = %[3]s.stash\n  default_principal_flags = +preauth\n }\n", realm, addr, filepath.Join(k.dir, realm))
+			"  key_stash_file = %[3]s.stash\n  default_principal_flags = +preauth\n  reject_bad_transit = false\n }\n", realm, addr, filepath.Join(k.dir, realm))
 	}
-	k.configFile = writeTemp(t, text)
+	k.ownConfigFile = writeTemp(t, text)
+	k.configFile = writeTemp(t, text+"[capaths]\n "+farRealm+" = {\n  "+homeRealm+" = "+partnerRealm+"\n }\n")
 	args := []string{"-n"}
 	for _, realm := range realms {
 		output(t, k.command("kdb5_util", "-r", realm, "-P", "master", "create", "-s"), "")
 		args = append(args, "-r", realm)
 	}
-	for trusted, trusting := range map[string]string{partnerRealm: homeRealm, guestRealm: homeRealm, distantRealm: partnerRealm} {
+	for trusted, trusting := range map[string]string{partnerRealm: homeRealm, guestRealm: homeRealm, distantRealm: partnerRealm, farRealm: partnerRealm} {
 		k.administer(trusted, "addprinc", "-pw", "trust", "krbtgt/"+trusting+"@"+trusted)
 		k.administer(trusting, "addprinc", "-pw", "trust", "krbtgt/"+trusting+"@"+trusted)
 	}
@@ -65,21 +69,28 @@ func startKDC(t *testing.T) *kdc {
 		t.Fatal(err)
 	}
 	k.administer(homeRealm, "ktadd", "-norandkey", "-k", k.service.Keytab, k.service.Key.Name)
-	k.daemon = startDaemon(t, "krb5kdc", k.command("krb5kdc", args...))
-	retryFor(t, time.Minute, func() error {
+	server := k.command("krb5kdc", args...)
+	server.Env = append(server.Env, "KRB5_CONFIG="+os.DevNull) // KRB5_KDC_PROFILE has all settings.
+	k.start(server, addr)
+	return k
+}
+
+// start runs a KDC, and waits until it listens on addr.
+func (k *kdc) start(server *exec.Cmd, addr string) {
+	k.daemon = startDaemon(k.t, filepath.Base(server.Path), server)
+	retryFor(k.t, time.Minute, func() error {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			return err
 		}
 		return conn.Close()
 	})
-	return k
 }
 
 // command returns a command that uses this KDC, and has an empty ticket cache of its own.
 func (k *kdc) command(program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
-	cmd.Env = append(os.Environ(), "KRB5_CONFIG="+k.configFile, "KRB5_KDC_PROFILE="+k.configFile,
+	cmd.Env = append(os.Environ(), "KRB5_CONFIG="+k.configFile, "KRB5_KDC_PROFILE="+k.ownConfigFile,
 		"KRB5CCNAME=FILE:"+filepath.Join(k.t.TempDir(), "krb5cc"))
 	return cmd
 }
@@ -110,10 +121,12 @@ func (k *kdc) addShortLivedUser(name string) kerberosUser {
 }
 
 // countLogins returns how many ticket-granting tickets the KDC has issued to a user.
-func (k *kdc) countLogins(u kerberosUser) int {
-	count := 0
+func (k *kdc) countLogins(u kerberosUser) int { return k.countOutcomes(u, "ISSUE") }
+
+// countOutcomes returns how many of a user's requests for a ticket-granting ticket have had an outcome.
+func (k *kdc) countOutcomes(u kerberosUser, outcome string) (count int) {
 	for line := range strings.Lines(k.text()) {
-		if strings.Contains(line, "AS_REQ") && strings.Contains(line, "ISSUE") && strings.Contains(line, " "+u.principal()+" for") {
+		if strings.Contains(line, "AS_REQ") && strings.Contains(line, outcome) && strings.Contains(line, " "+u.principal()+" for") {
 			count++
 		}
 	}

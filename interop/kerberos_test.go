@@ -57,7 +57,7 @@ func startKerberosBroker(t *testing.T, kind brokers.Kind, k *kdc) *kerberosBroke
 
 			"sasl.kerberos.service.name": "kafka", "connections.max.reauth.ms": "5000",
 			"sasl.kerberos.principal.to.local.rules": "RULE:[1:$1@$0](.*[@.]PARTNER.COM)s/(.*)@.*/partner-$1//L," +
-				"RULE:[2:$1-$2](app-.*)s/[.]/_/g,RULE:[1:$1@$0](unstripped@.*),DEFAULT",
+				"RULE:[1:far-$1@$0](.*@FAR.ORG)s/@.*//,RULE:[2:$1-$2](app-.*)s/[.]/_/g,RULE:[1:$1@$0](unstripped@.*),DEFAULT",
 		},
 	}
 	b.nodes = []*brokers.Broker{b.start(kind, b.options)}
@@ -123,6 +123,7 @@ func (b *kerberosBroker) testPrincipalRules(t *testing.T) {
 		{"app/web.example.com@" + homeRealm, "app-web_example_com"},
 		{"Alice@" + partnerRealm, "partner-alice"},
 		{"bob@" + distantRealm, "partner-bob"},
+		{"bob@" + farRealm, "far-bob"},
 		{"alice/admin@" + partnerRealm, ""},
 		{"alice@" + guestRealm, ""},
 		{"unstripped@" + homeRealm, ""},
@@ -384,6 +385,43 @@ func TestKerberosMigration(t *testing.T) {
 	contains(t, out, "sasl.jaas.file=", "sasl.kerberos.config.file=")
 	source.start(brokers.Jocko, importedOptions(o))
 	runApplication(source)
+}
+
+// TestKerberosMirrorKeepsItsAccount changes the key of a mirror's account, and installs the new keytab only after the tickets have expired.
+func TestKerberosMirrorKeepsItsAccount(t *testing.T) {
+	k := startKDC(t)
+	source, destination := startKerberosBroker(t, brokers.Jocko, k), startKerberosBroker(t, brokers.Jocko, k)
+	source.addTopicFor("app", "orders")
+	source.topics, destination.topics = []string{"orders"}, []string{"orders"}
+	target := &mirrorTarget{migration: destination.migration}
+	app, copier := k.addUser("app@"+homeRealm), k.addShortLivedUser("copier")
+	expectCopying := func() {
+		t.Helper()
+		output(t, source.kcat(app, "-P", "-t", "orders"), "record\n")
+		target.expectSame("records", source.readContents(), target.readContents)
+	}
+	began := time.Now()
+	target.mirror("create", "--source-config", source.writeProperties(copier))
+	expectCopying()
+	if logins, renewals := k.countLogins(copier), int(time.Since(began)/(ticketLifetime/2)); logins > 1+renewals {
+		t.Errorf("the mirror has logged in %d times within %v", logins, time.Since(began))
+	}
+
+	renewed := filepath.Join(t.TempDir(), "renewed.keytab")
+	k.administer(homeRealm, "ktadd", "-k", renewed, copier.principal())
+	retryFor(t, time.Minute, func() error {
+		const want = "the mirror cannot log in: logging in to Kerberos as copier@" + homeRealm + ": the key in the keytab differs"
+		if status, err := target.tryMirror("status"); !strings.Contains(fmt.Sprint(status, err), want) {
+			return fmt.Errorf("the status does not name the keytab: %s%v", status, err)
+		}
+		return nil
+	})
+	time.Sleep(ticketLifetime)
+	if failures := k.countOutcomes(copier, "PREAUTH_FAILED"); failures != 1 {
+		t.Errorf("the KDC has counted %d failed logins", failures)
+	}
+	source.must(os.Rename(renewed, copier.keytab))
+	expectCopying()
 }
 
 // expectInFile returns an error unless a file contains the text.
