@@ -175,5 +175,7 @@ func TestChangedProfileAppliesAtOnceAndNeverBecomesTheRole(t *testing.T) {
 			time.Sleep(time.Hour)
 			c.expect(id)
 		}
+		c.change(func() { c.isDenied = true })
+		c.expect("has used old credentials, because there are no new ones: neither")
 	})
 }

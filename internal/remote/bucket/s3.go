@@ -134,7 +134,9 @@ func (s *s3Store) explain(ctx context.Context, operation string, err error) erro
 	}
 
 	if resp.StatusCode == http.StatusForbidden || slices.Contains(staleTokenCodes, resp.Code) {
-		s.credentials.cache.NoteRejection()
+		if failure := s.credentials.cache.NoteRejection(); failure != nil {
+			err = fmt.Errorf("%w; the request has used old credentials, because there are no new ones: %w", err, redact.Error(failure))
+		}
 	}
 	if resp.Code == minio.NoSuchBucket {
 		return SettingsError{goneError{err}}

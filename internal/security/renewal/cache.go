@@ -113,17 +113,19 @@ func (c *Cache[T]) Renew(r Request[T]) *Error {
 	return c.failure
 }
 
-// NoteRejection reports that a server has rejected the credential, which is then renewed early.
-func (c *Cache[T]) NoteRejection() {
+// NoteRejection reports that a server has rejected the credential, which is then renewed early. It returns why the last renewal has
+// failed, which may be the real cause, or nil.
+func (c *Cache[T]) NoteRejection() *Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held == nil {
-		return
+		return nil
 	}
 	c.held.isSuspect = true
 	if due := c.held.at.Add(RejectedReuse); c.failure == nil && due.Before(c.nextRequest) {
 		c.nextRequest = due
 	}
+	return c.failure
 }
 
 // startIfDue must be called with mu held.
