@@ -14,6 +14,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -100,6 +101,26 @@ func TestHalfWrittenTokenFileKeepsThePreviousToken(t *testing.T) {
 		}
 		if _, message, err := login.Authenticate(t.Context(), "broker"); !strings.Contains(fmt.Sprint(string(message), err), step[1]) {
 			t.Errorf("with the file %q, sent %q: %v", step[0], message, err)
+		}
+	}
+}
+
+// The shell's <(command) is such a file.
+func TestTokenFromAPipeServesEveryConnection(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no /dev/fd")
+	}
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	fmt.Fprintln(writer, "piped")
+	writer.Close()
+	login := findLogin(t, new(Logins), newOAuthProperties(fmt.Sprint("file:/dev/fd/", reader.Fd()), ""))
+	for range 2 {
+		if _, message, err := login.Authenticate(t.Context(), "broker"); !strings.Contains(string(message), "Bearer piped") {
+			t.Errorf("sent %q: %v", message, err)
 		}
 	}
 }

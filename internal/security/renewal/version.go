@@ -11,12 +11,12 @@ import (
 func FileVersion(paths ...string) string {
 	version := sha256.New()
 	for _, path := range paths {
-		// A file that cannot be read has a version too, and its reader reports the error. The time alone is too coarse.
-		contents, _ := os.ReadFile(path)
-		fmt.Fprintln(version, path, len(contents))
-		version.Write(contents)
-		if info, err := os.Stat(path); err == nil {
-			fmt.Fprintln(version, info.ModTime().UnixNano())
+		fmt.Fprintln(version, path)
+		// Reading a pipe would take its contents away. A file that cannot be read has a version too, and its reader reports the error.
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			contents, _ := os.ReadFile(path) // The time alone is too coarse.
+			fmt.Fprintln(version, info.ModTime().UnixNano(), len(contents))
+			version.Write(contents)
 		}
 	}
 	return string(version.Sum(nil))

@@ -13,6 +13,7 @@ import (
 var rawReadAllowed = []string{
 	"cmd/jocko/health.go", "cmd/jocko/holder_linux.go",
 	"internal/security/auth/kerberos/keytab.go", "internal/security/auth/kerberos/ticket_cache.go",
+	"internal/security/renewal/version.go", // which only hashes a file
 	"internal/config/kafkaenv/volumes.go", "internal/testing/script", "internal/base/textfile", "internal/base/vfs",
 	"internal/tool/backup", "internal/tool/kafkaimport/source.go", "internal/tool/kafkaimport/target.go",
 }
