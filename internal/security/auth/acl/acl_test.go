@@ -185,6 +185,22 @@ func TestIndexMatchesModel(t *testing.T) {
 	})
 }
 
+func TestDenyMatchesEverySpellingOfAnAccount(t *testing.T) {
+	onTopic := func(principal string, permission Permission) ACL {
+		return ACL{Type: auth.Topic, Name: "t", Pattern: Literal, Principal: principal, Host: "*", Operation: auth.All, Permission: permission}
+	}
+	x := NewIndex(onTopic("User:*", Allow), onTopic("User:jürgen k", Deny))
+	for name, isAllowed := range map[string]bool{
+		"JÜRGEN K": false, " jürgen  k ": false, "jurgen k": false, "ju\u0308rgen\u00a0k\u200b": false, "ｊürgen k": false,
+		"jürgen": true, "juergen k": true, "jürgen-k": true,
+	} {
+		s := NewSubject(auth.Principal{Type: "User", Name: name}, netip.Addr{}).WithDenyIgnoringCase(true)
+		if got := new(Authorizer).Allows(x, s, auth.Read, auth.Resource{Type: auth.Topic, Name: "t"}); got != isAllowed {
+			t.Errorf("%q is allowed: %v", name, got)
+		}
+	}
+}
+
 func TestMappedAddressMatchesIPv4Hosts(t *testing.T) {
 	x := NewIndex(ACL{auth.Topic, "t", Literal, AnyUser, "10.0.0.0/8", auth.Read, Allow})
 	for addr, want := range map[string]bool{"::ffff:10.0.0.1": true, "::a00:1": false, "11.0.0.0": false} {

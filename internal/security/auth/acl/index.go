@@ -4,6 +4,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/travisjeffery/jocko/internal/security/auth"
 )
@@ -102,7 +105,7 @@ func (x *Index) update(a ACL, change func(entries) entries) *Index {
 	}
 	*patterns = (*patterns).update(a.Name, func(principals *byPrincipal[byHost]) *byPrincipal[byHost] {
 		if a.Permission == Deny && principal.Type == auth.Anonymous.Type {
-			principals = updatePrincipal(principals, auth.Principal{Type: foldedUserType, Name: foldCase(principal.Name)}, changeHosts)
+			principals = updatePrincipal(principals, auth.Principal{Type: foldedUserType, Name: foldName(principal.Name)}, changeHosts)
 		}
 		return updatePrincipal(principals, principal, changeHosts)
 	})
@@ -114,12 +117,20 @@ func (x *Index) update(a ACL, change func(entries) entries) *Index {
 	return next
 }
 
-// foldedUserType is the type under which the index has the DENY ACLs of users again, by the result of foldCase. No principal has this type,
+// foldedUserType is the type under which the index has the DENY ACLs of users again, by the result of foldName. No principal has this type,
 // because a type ends at the first colon.
 const foldedUserType = ":folded"
 
-// foldCase returns the same text for names that differ only in letter case.
-func foldCase(name string) string { return strings.ToLower(strings.ToUpper(name)) }
+// foldName returns the same text for names that a directory takes for one account: they differ only in letter case, accents, spaces or
+// invisible characters (RFC 4518).
+func foldName(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsSpace(r) || unicode.In(r, unicode.Mn, unicode.Cf) {
+			return -1
+		}
+		return unicode.ToLower(unicode.ToUpper(r))
+	}, norm.NFKD.String(name))
+}
 
 func updatePrincipal[V any](t *byPrincipal[V], p auth.Principal, change func(*V) *V) *byPrincipal[V] {
 	return t.update(p.Type, func(names *tree[V]) *tree[V] { return names.update(p.Name, change) })
@@ -155,7 +166,7 @@ type Subject struct {
 	principal  auth.Principal
 	groups     []string // names of principals of type auth.GroupType
 	address    string   // the hostKey of the client's address
-	foldedName string   // the foldCase of the principal's name if a DENY ignores its letter case, and otherwise ""
+	foldedName string   // the foldName of the principal's name if a DENY ignores its letter case, and otherwise ""
 }
 
 // NewSubject returns the subject for a principal that connects from addr. If addr is the zero value, only ACLs for
@@ -168,11 +179,11 @@ func NewSubject(principal auth.Principal, addr netip.Addr, groups ...string) Sub
 	return s
 }
 
-// WithDenyIgnoringCase returns s, and if isIgnored is set, makes a DENY match its user name in any letter case. That is for users who can
-// choose the letter case of their name, as those of Active Directory can. An ALLOW must still match exactly.
+// WithDenyIgnoringCase returns s, and if isIgnored is set, makes a DENY match its user name in any letter case, and with any spaces or
+// accents. That is for users who can choose the spelling of their name, as those of Active Directory can. An ALLOW must still match exactly.
 func (s Subject) WithDenyIgnoringCase(isIgnored bool) Subject {
 	if isIgnored && s.principal.Type == auth.Anonymous.Type {
-		s.foldedName = foldCase(s.principal.Name)
+		s.foldedName = foldName(s.principal.Name)
 	}
 	return s
 }
