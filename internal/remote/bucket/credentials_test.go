@@ -34,7 +34,8 @@ type cloud struct {
 func withCloud(t *testing.T, test func(c *cloud)) {
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
-			t.Setenv(name, "")
+			t.Setenv(name, "") // which restores the value afterwards
+			os.Unsetenv(name)
 		}
 	}
 	home := t.TempDir()
@@ -129,6 +130,10 @@ func TestIdentityIsTheConfiguredOneOrAnError(t *testing.T) {
 		"named profile":              {"AWS_PROFILE=backup", "[default]\naws_access_key_id = other", "[profile backup]\n" + keys, "own"},
 		"variables before a profile": {"AWS_ACCESS_KEY_ID=variable AWS_SECRET_ACCESS_KEY=hunter2 AWS_PROFILE=missing", "", "", "variable"},
 
+		"upper case":           {"", "[default]\nAWS_ACCESS_KEY_ID=own\nAWS_SECRET_ACCESS_KEY=s", "", "own"},
+		"older variable":       {"AWS_DEFAULT_PROFILE=backup", "[backup]\n" + keys, "", "own"},
+		"empty profile name":   {"AWS_PROFILE=", "", "", "AWS_PROFILE is empty"},
+		"aws login":            {"", "", "[default]\nlogin_session = arn", "login_session is not supported"},
 		"empty ID":             {"AWS_SECRET_ACCESS_KEY=hunter2", "", "", "only one of AWS_ACCESS_KEY_ID and"},
 		"empty secret":         {"AWS_ACCESS_KEY_ID=variable", "", "", "only one of AWS_ACCESS_KEY_ID and"},
 		"mistyped profile":     {"AWS_PROFILE=bakup", "[backup]\n" + keys, "", "has credentials for the AWS profile bakup"},
@@ -146,7 +151,7 @@ func TestIdentityIsTheConfiguredOneOrAnError(t *testing.T) {
 	if runtime.GOOS != "windows" {
 		const process = "[default]\ncredential_process = "
 		setups["process"] = setup{"", "", process + `echo '{"Version": 1, "AccessKeyId": "printed", "SecretAccessKey": "s"}'`, "printed"}
-		setups["failed process"] = setup{"", "", process + "echo hunter2 >&2 && false", "its credential_process has failed: exit status 1"}
+		setups["failed process"] = setup{"", "", process + "echo locked, password=hunter2 >&2 && false", `exit status 1, with the message "locked`}
 		setups["chatty process"] = setup{"", "", process + "echo hunter2", "has not printed credentials"}
 	}
 	for name, s := range setups {
@@ -162,6 +167,17 @@ func TestIdentityIsTheConfiguredOneOrAnError(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBrokenLinkIsNotAMissingProfile(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("links need a privilege on Windows")
+	}
+	withCloud(t, func(c *cloud) {
+		c.write("config", "")
+		must(c.t, os.Symlink("unmounted", filepath.Join(c.home, ".aws", "credentials")))
+		c.expect("cannot read the AWS profiles")
+	})
 }
 
 func TestChangedProfileAppliesAtOnceAndNeverBecomesTheRole(t *testing.T) {

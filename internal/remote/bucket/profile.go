@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 
+	"github.com/travisjeffery/jocko/internal/base/redact"
 	"github.com/travisjeffery/jocko/internal/base/textfile"
 )
 
@@ -46,15 +47,15 @@ func findProfileFiles() profileFiles {
 
 // readSection returns the settings of the first of the sections that the file has, or nil. Its errors do not quote the file.
 func (f profileFile) readSection(names ...string) (map[string]string, error) {
-	// A service often may not even enter its home directory, and then has no profiles.
-	if _, err := os.Stat(f.path); err != nil && !f.isNamed {
+	// A service often may not even enter its home directory, and then has no profiles. A broken link is a missing secret.
+	if _, err := os.Lstat(f.path); err != nil && !f.isNamed {
 		return nil, nil
 	}
 	text, err := textfile.Read(f.path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the AWS profiles: %w", err)
 	}
-	file, err := ini.Load(text)
+	file, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true}, text)
 	if err != nil {
 		return nil, fmt.Errorf("%s has a line that is neither a [section] nor of the form name = value", f.path)
 	}
@@ -74,9 +75,11 @@ const (
 	keyIDSetting   = "aws_access_key_id"
 	secretSetting  = "aws_secret_access_key"
 	processSetting = "credential_process"
-	roleSetting    = "role_arn"
 	ssoPrefix      = "sso_"
 )
+
+// unsupportedSettings select an identity in ways that Jocko lacks.
+var unsupportedSettings = []string{"role_arn", "source_profile", "credential_source", "web_identity_token_file", "login_session"}
 
 // A profile has its section from each file, with the credentials file first. A missing section is nil.
 type profile struct {
@@ -87,7 +90,11 @@ type profile struct {
 // readProfile returns the profile that AWS_PROFILE names, or else the default one. It returns nil if that profile selects no identity, unless
 // isRequired is set or a variable shows that the operator wants to use a profile.
 func (f profileFiles) readProfile(isRequired bool) (*profile, error) {
-	p := &profile{name: cmp.Or(os.Getenv("AWS_PROFILE"), "default")}
+	selected := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"))
+	if _, isSet := os.LookupEnv("AWS_PROFILE"); isSet && selected == "" {
+		return nil, errors.New("AWS_PROFILE is empty: name a profile, or remove the variable")
+	}
+	p := &profile{name: cmp.Or(selected, "default")}
 	namesInConfig := []string{"profile " + p.name}
 	if p.name == "default" {
 		namesInConfig = append(namesInConfig, p.name)
@@ -99,9 +106,9 @@ func (f profileFiles) readProfile(isRequired bool) (*profile, error) {
 	}
 	p.sections = []map[string]string{inCredentials, inConfig}
 	switch {
-	case slices.ContainsFunc([]string{keyIDSetting, secretSetting, processSetting, roleSetting, ssoPrefix}, p.has):
+	case slices.ContainsFunc([]string{keyIDSetting, secretSetting, processSetting, ssoPrefix}, p.has), slices.ContainsFunc(unsupportedSettings, p.has):
 		return p, nil
-	case isRequired, os.Getenv("AWS_PROFILE") != "", f.credentials.isNamed:
+	case isRequired, selected != "", f.credentials.isNamed:
 		return nil, fmt.Errorf("neither %s nor %s has credentials for the AWS profile %s", f.credentials.path, f.config.path, p.name)
 	}
 	return nil, nil
@@ -121,9 +128,9 @@ func (p *profile) has(prefix string) bool {
 
 func (p *profile) requestKeys(ctx context.Context, transport http.RoundTripper) (credentials.Value, error) {
 	// A role takes precedence over keys in the same profile, which are only the means to assume it.
-	if p.has(roleSetting) {
+	if i := slices.IndexFunc(unsupportedSettings, p.has); i >= 0 {
 		return credentials.Value{}, fmt.Errorf("%s is not supported: select another profile with the line "+
-			"`%s = aws configure export-credentials --profile %s`", roleSetting, processSetting, p.name)
+			"`%s = aws configure export-credentials --profile %s`", unsupportedSettings[i], processSetting, p.name)
 	}
 	for _, section := range p.sections {
 		if section[keyIDSetting] != "" || section[secretSetting] != "" {
@@ -155,9 +162,12 @@ func runCredentialProcess(ctx context.Context, command string) (credentials.Valu
 	if runtime.GOOS == "windows" {
 		process = exec.CommandContext(ctx, "cmd.exe", "/C", command)
 	}
-	process.WaitDelay = time.Second // A child of the shell may keep the output open.
+	process.WaitDelay = time.Second // The command may start an agent that keeps the output open.
 	output, err := process.Output()
-	if err != nil { // The command's own messages may hold a secret.
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%w, with the message %.300q", err, redact.Text(strings.TrimSpace(string(exit.Stderr))))
+	}
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return credentials.Value{}, fmt.Errorf("its %s has failed: %w", processSetting, cmp.Or(context.Cause(ctx), err))
 	}
 	var printed struct {
