@@ -211,7 +211,7 @@ func TestRejectedPasswordIsNotRepeatedQuickly(t *testing.T) {
 		local := source.startLocal(1)
 		source.CreateTopic("t", 1)
 		var r request
-		source.writeProperties(config.Map{"sasl.username": "admin", "sasl.password": "admin-secret"})(&r)
+		source.writeProperties(config.Map{"sasl.mechanism": "PLAIN", "sasl.username": "admin", "sasl.password": "admin-secret"})(&r)
 		local.mirror(source, func(created *request) { created.ConfigFile, created.SkipAcls = r.ConfigFile, 1 })
 		right, err := os.ReadFile(*r.ConfigFile)
 		source.must(err)
@@ -220,7 +220,7 @@ func TestRejectedPasswordIsNotRepeatedQuickly(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		local.expectState("waiting", "the source rejects the credentials", health.MirrorSourceDown)
 		expectText(t, local.status().Problems, "the next attempt is at")
-		expect(t, "there are few failed logins", failures.Load() > 0 && failures.Load() < 10, true)
+		expect(t, "there are few failed logins", failures.Load() > 0 && failures.Load() <= 4, true)
 
 		source.must(os.WriteFile(*r.ConfigFile, right, 0o600))
 		local.expectCopying(source, "t")

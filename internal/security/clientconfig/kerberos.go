@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -53,7 +54,7 @@ func newKerberosLogin(p config.Map, jaas sasl.JAAS) (Login, error) {
 	keytab := strings.TrimSpace(p[KerberosKeytab])
 	if path := config.JavaProperty(javaOptions, config.JavaJAASFile); jaas.Module == "" && keytab == "" && path != "" {
 		var err error
-		if jaas, err = readKerberosClientEntry(path); err != nil {
+		if jaas, err = readKerberosClientEntry(path, javaOptions); err != nil {
 			return nil, fmt.Errorf("the JAAS file in KAFKA_OPTS: %w", err)
 		}
 	}
@@ -76,6 +77,12 @@ func newKerberosLogin(p config.Map, jaas sasl.JAAS) (Login, error) {
 	if !options.UseTicketCache && options.Principal == "" {
 		return nil, fmt.Errorf("GSSAPI with a keytab needs a principal: set %s, or the login module's option principal", KerberosPrincipal)
 	}
+	// An empty value comes from an unset variable, and the ticket cache may be anyone's.
+	for _, name := range []string{SASLJAASConfig, KerberosKeytab} {
+		if value, isSet := p[name]; isSet && strings.TrimSpace(value) == "" && jaas.Module == "" && options.Principal == "" {
+			return nil, fmt.Errorf("%s is empty: give it a value, or remove it to log in with the ticket of kinit", name)
+		}
+	}
 	initiator, err := kerberos.NewInitiator(options)
 	if err != nil {
 		return nil, err
@@ -90,8 +97,9 @@ func UseTicketCache(p config.Map) {
 	}
 }
 
-// readKerberosClientEntry returns the Krb5LoginModule in the KafkaClient entry of a JAAS file, or the zero value if there is none.
-func readKerberosClientEntry(path string) (sasl.JAAS, error) {
+// readKerberosClientEntry returns the Krb5LoginModule in the KafkaClient entry of a JAAS file, or the zero value if there is none. It
+// fails for a file without any entry.
+func readKerberosClientEntry(path, javaOptions string) (sasl.JAAS, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return sasl.JAAS{}, err
@@ -100,11 +108,29 @@ func readKerberosClientEntry(path string) (sasl.JAAS, error) {
 	if err != nil {
 		return sasl.JAAS{}, fmt.Errorf("%s: %w", path, err)
 	}
+	if len(entries) == 0 {
+		return sasl.JAAS{}, fmt.Errorf("%s is empty", path)
+	}
 	modules := entries["KafkaClient"]
 	if i := slices.IndexFunc(modules, func(j sasl.JAAS) bool { return j.Module == sasl.Krb5LoginModule }); i >= 0 {
+		for name, value := range modules[i].Options {
+			modules[i].Options[name] = expandJavaProperties(value, javaOptions)
+		}
 		return modules[i], nil
 	}
 	return sasl.JAAS{}, nil
+}
+
+var javaPropertyReference = regexp.MustCompile(`\$\{[^}]+\}`)
+
+// expandJavaProperties replaces references such as ${user.home} in a value of a JAAS file. It keeps those that it does not know.
+func expandJavaProperties(value, javaOptions string) string {
+	home, _ := os.UserHomeDir() // Without one, the reference stays.
+	builtIn := map[string]string{"user.home": home, "user.dir": ".", "/": string(os.PathSeparator), "file.separator": string(os.PathSeparator)}
+	return javaPropertyReference.ReplaceAllStringFunc(value, func(reference string) string {
+		name := reference[len("${") : len(reference)-len("}")]
+		return cmp.Or(config.JavaProperty(javaOptions, name), builtIn[name], reference)
+	})
 }
 
 // kerberosLogin adapts an Initiator to kgo.

@@ -2,6 +2,9 @@ package clientconfig
 
 import (
 	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,5 +39,28 @@ func TestKerberosLoginAcknowledgesOneEmptyChallenge(t *testing.T) {
 	_, selection, _ := session.Challenge(offer)
 	if _, isComplete, err := broker.Next(selection); !isComplete {
 		t.Error(err)
+	}
+}
+
+func TestEmptySettingDoesNotSelectTheTicketOfKinit(t *testing.T) {
+	service := kerberostest.NewService(t, "broker")
+	t.Setenv("KRB5CCNAME", service.WriteTicketCache(service.NewTicket("admin@"+kerberostest.Realm)))
+	jaasFile := filepath.Join(t.TempDir(), "client.jaas")
+	withKeytab := "KafkaClient {" + strings.Replace(service.JAAS(), filepath.ToSlash(filepath.Dir(service.Keytab))+"/", "${keytabs}${/}", 1) + "};"
+	for _, c := range []struct{ emptyProperty, jaas, wantError string }{
+		{SASLJAASConfig, "KafkaServer {" + service.JAAS() + "};", SASLJAASConfig + " is empty"},
+		{KerberosKeytab, "KafkaServer {" + service.JAAS() + "};", KerberosKeytab + " is empty"},
+		{clientID, "", "client.jaas is empty"},
+		{clientID, "KafkaServer {" + service.JAAS() + "};", ""},
+		{SASLJAASConfig, withKeytab, ""},
+	} {
+		if err := os.WriteFile(jaasFile, []byte(c.jaas), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv(javaOptionsVariable, "-Dkeytabs="+filepath.Dir(service.Keytab)+" -D"+config.JavaJAASFile+"="+jaasFile)
+		_, err := new(Logins).find(config.Map{SASLMechanism: "GSSAPI", KerberosConfigFile: service.ConfigFile, c.emptyProperty: ""}, 0, nil)
+		if (err != nil) != (c.wantError != "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
+			t.Errorf("%+v: got %v", c, err)
+		}
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/base/textfile"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/security/auth/certs"
+	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
@@ -63,9 +64,10 @@ func (tokenSession) Challenge(challenge []byte) (done bool, response []byte, err
 
 // oauthLogin is OAUTHBEARER with a token that all connections share.
 type oauthLogin struct {
-	kgosasl.Mechanism
 	token      renewal.Cache[string]
 	newRequest func() renewal.Request[string]
+	wait       time.Duration // for a token
+	extensions map[string]string
 }
 
 // newOAuthLogin returns OAUTHBEARER with tokens from a file: URL or from the client credentials grant (KIP-768). As in
@@ -89,17 +91,45 @@ func (l *Logins) newOAuthLogin(p config.Map, jaas map[string]string, tokenWait t
 		ClientSecret: cmp.Or(p[oauthClientSecret], jaas["clientSecret"]),
 		Scopes:       strings.Fields(cmp.Or(p[oauthScope], jaas["scope"])),
 	}}
-	login := &oauthLogin{newRequest: provider.newRequest}
+	login := &oauthLogin{newRequest: provider.newRequest, wait: tokenWait, extensions: extensions}
 	if path, ok := strings.CutPrefix(endpoint, "file:"); ok {
 		login.newRequest = tokenFile(strings.TrimPrefix(path, "//")).newRequest
 	}
-	login.Mechanism = NewTokenMechanism(func(ctx context.Context) (oauth.Auth, error) {
-		ctx, cancel := context.WithTimeout(ctx, tokenWait) // kgo passes a context without a deadline
-		defer cancel()
-		token, err := login.token.Get(ctx, login.newRequest())
-		return oauth.Auth{Token: token, Extensions: extensions}, err
-	})
 	return login, nil
+}
+
+// Name implements sasl.Mechanism.
+func (*oauthLogin) Name() string { return sasl.OAuthBearer }
+
+// Authenticate implements sasl.Mechanism.
+func (l *oauthLogin) Authenticate(ctx context.Context, addr string) (kgosasl.Session, []byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.wait) // kgo passes a context without a deadline
+	defer cancel()
+	request := l.newRequest()
+	token, err := l.token.Get(ctx, request)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, message, err := oauth.Auth{Token: token, Extensions: l.extensions}.AsMechanism().Authenticate(ctx, addr)
+	return sharedTokenSession{l, request.Service, token}, message, err
+}
+
+// sharedTokenSession is the tokenSession of an oauthLogin.
+type sharedTokenSession struct {
+	login          *oauthLogin
+	service, token string
+}
+
+// Challenge implements sasl.Session. It blames the rejection of an expired token on the service that has supplied it.
+func (s sharedTokenSession) Challenge(challenge []byte) (done bool, response []byte, err error) {
+	if done, response, err = (tokenSession{}).Challenge(challenge); err == nil {
+		return done, response, nil
+	}
+	if expiry := readClaimedExpiry(s.token); !expiry.IsZero() && expiry.Before(time.Now()) {
+		s.login.token.NoteRejection()
+		err = &renewal.Error{IsRefusal: true, Err: fmt.Errorf("the access token from %s expired at %s", s.service, expiry.UTC().Format(time.RFC3339))}
+	}
+	return false, nil, err
 }
 
 // NoteOutcome implements Login. A broker rejects a valid token if the provider has replaced its signing key.
@@ -175,6 +205,15 @@ func (e *tokenEndpoint) request(ctx context.Context) (string, time.Time, error) 
 // findExpiry returns the earlier of the expiry that the provider has stated and of that in the token, which brokers check. The result is
 // zero if neither is known.
 func findExpiry(token string, stated time.Time) time.Time {
+	// An expiry in the past means that the clocks differ, or that the token is useless anyway.
+	if claimed := readClaimedExpiry(token); claimed.After(time.Now()) && (stated.IsZero() || claimed.Before(stated)) {
+		return claimed
+	}
+	return stated
+}
+
+// readClaimedExpiry returns the claim exp of a JSON Web Token, without verifying it, or zero.
+func readClaimedExpiry(token string) time.Time {
 	parsed, err := jwt.ParseSigned(token, []jose.SignatureAlgorithm{
 		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512,
 		jose.HS256, jose.HS384, jose.HS512, jose.EdDSA, "none",
@@ -183,11 +222,7 @@ func findExpiry(token string, stated time.Time) time.Time {
 		Expiry *jwt.NumericDate `json:"exp"`
 	}
 	if err != nil || parsed.UnsafeClaimsWithoutVerification(&claims) != nil {
-		return stated
+		return time.Time{}
 	}
-	// An expiry in the past means that the clocks differ, or that the token is useless anyway.
-	if claimed := claims.Expiry.Time(); claimed.After(time.Now()) && (stated.IsZero() || claimed.Before(stated)) {
-		return claimed
-	}
-	return stated
+	return claims.Expiry.Time()
 }

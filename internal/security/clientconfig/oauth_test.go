@@ -130,6 +130,23 @@ func newUnsignedToken(expiry time.Time) string {
 	return encode([]byte(`{"alg":"RS256"}`)) + "." + encode(fmt.Appendf(nil, `{"exp":%d}`, expiry.Unix())) + ".c2ln"
 }
 
+func TestExpiredTokenIsBlamedOnItsSupplier(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	login := findLogin(t, new(Logins), newOAuthProperties("file:"+path, ""))
+	for left, want := range map[time.Duration]string{time.Hour: "the broker rejected", -time.Hour: "from the file " + path + " expired at"} {
+		if err := os.WriteFile(path, []byte(newUnsignedToken(time.Now().Add(left))), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		session, _, err := login.Authenticate(t.Context(), "broker")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := session.Challenge([]byte(`{"status":"invalid_token"}`)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with %v left, got %v", left, err)
+		}
+	}
+}
+
 func TestExpiryIsTheEarlierOfBothStatements(t *testing.T) {
 	in := func(minutes time.Duration) time.Time {
 		return time.Now().Add(minutes * time.Minute).Truncate(time.Second)

@@ -37,12 +37,13 @@ func NewPasswordMechanism(name, user, password string, token bool) (kgosasl.Mech
 	return mechanism, nil
 }
 
-// The wait after a broker has rejected a password doubles with each rejection. A broker that has just started may not know its users yet,
-// so the first wait is short. A broker may also check passwords with a directory that locks accounts, so the last one is long.
-const (
-	firstPasswordWait = 2 * time.Second
-	maxPasswordWait   = 20 * time.Minute
-)
+// findPasswordWaits returns the first and the longest wait after a broker has rejected a password. Each rejection doubles the wait.
+func findPasswordWaits(mechanism string) (first, longest time.Duration) {
+	if mechanism == sasl.Plain { // The broker may check the password with a directory that locks accounts.
+		return time.Minute, 20 * time.Minute
+	}
+	return 2 * time.Second, time.Minute // Brokers check SCRAM themselves, and one that has just started may not know its users yet.
+}
 
 // A PasswordError is a broker's last rejection of a password, which is not sent to that broker again until RetryAt.
 type PasswordError struct {
@@ -85,7 +86,8 @@ func (l *passwordLogin) NoteOutcome(addr string, err error) {
 	case err == nil:
 		delete(l.rejections, addr)
 	case isNewRejection:
-		wait := min(max(2*last.wait, firstPasswordWait), maxPasswordWait)
+		first, longest := findPasswordWaits(l.Name())
+		wait := min(max(2*last.wait, first), longest)
 		l.rejections[addr] = PasswordError{RetryAt: time.Now().Add(wait), err: err, wait: wait}
 	}
 }

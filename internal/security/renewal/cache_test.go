@@ -189,23 +189,16 @@ func TestCredentialWithoutUsableExpiry(t *testing.T) {
 	}
 }
 
-func TestFileVersionFollowsEveryChange(t *testing.T) {
+func TestFileVersionFollowsOnlyTheContents(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
-	write := func(text string, at int64) error {
-		return errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Chtimes(path, time.Time{}, time.Unix(at, 0)))
-	}
-	seen := map[string]bool{renewal.FileVersion(path): true}
-	for _, change := range []struct {
-		text string
-		at   int64
-	}{{"", 1000}, {"a", 1000}, {"b", 1000}, {"b", 2000}} {
-		if err := write(change.text, change.at); err != nil {
+	contentsByVersion := map[string]string{renewal.FileVersion(path): "missing"}
+	for _, contents := range []string{"", "a", "b", "a"} {
+		if err := os.WriteFile(path, []byte(contents), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		version := renewal.FileVersion(path)
-		if seen[version] || version != renewal.FileVersion(path) {
-			t.Errorf("the version after %v is old or unstable", change)
-		}
-		seen[version] = true
+		contentsByVersion[renewal.FileVersion(path)] = contents
+	}
+	if len(contentsByVersion) != 4 {
+		t.Errorf("got %q", contentsByVersion)
 	}
 }

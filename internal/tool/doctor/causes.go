@@ -117,8 +117,12 @@ var adviceByKind = map[health.Kind]advice{
 	},
 	health.MirrorSourceDown: {
 		check: "mirrors", show: showMirrors,
-		fix: "Make the source reachable again, or correct the mirror's credentials. " +
+		fix: "Repair what the evidence names: the source, the identity provider, or the mirror's credentials. " +
 			"The mirror then resumes by itself. If the source is permanently lost, run `jocko mirror promote NAME --force`.",
+	},
+	health.MirrorLoginExpiring: {
+		check: "mirrors", show: showMirrors,
+		fix: "Repair the token endpoint, the KDC or the secret that the evidence names, before the mirror's present token or ticket expires.",
 	},
 	health.MirrorIncomplete: {
 		check: "mirrors", show: showMirrors,

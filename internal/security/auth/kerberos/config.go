@@ -71,12 +71,17 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// findKeytab returns the path of the keytab with the given name or, if that is "", of default_keytab_name.
+// findKeytab returns the path of the keytab with the given name. If that is "", it tries default_keytab_name and then, as Java does,
+// krb5.keytab in the home directory.
 func (c *krb5Config) findKeytab(name string) (string, error) {
-	if name = cmp.Or(name, c.profile.first("libdefaults default_keytab_name")); name == "" {
-		return "", errors.New("the Krb5LoginModule has no option keyTab, and krb5.conf sets no default_keytab_name")
+	if name = cmp.Or(name, c.profile.first("libdefaults default_keytab_name")); name != "" {
+		return trimFilePrefix(name), nil
 	}
-	return trimFilePrefix(name), nil
+	home, err := os.UserHomeDir()
+	if path := filepath.Join(home, "krb5.keytab"); err == nil && !isMissing(path) {
+		return path, nil
+	}
+	return "", errors.New("the Krb5LoginModule has no option keyTab, and krb5.conf sets no default_keytab_name")
 }
 
 // realmOfHost returns the realm of the most specific entry for a host in the section domain_realm, or "". As in MIT Kerberos and Java,

@@ -3,6 +3,7 @@ package kerberos
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"net"
 	"net/netip"
 	"strings"
@@ -11,8 +12,6 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
-
-	"github.com/travisjeffery/jocko/internal/security/renewal"
 )
 
 // credential is a ticket, together with what its owner needs in order to use it.
@@ -40,7 +39,7 @@ type clientFiles struct {
 	client  Principal
 	keys    *keytab.Keytab
 	cache   *ticketCache
-	version string // of the keytab or the ticket cache; see renewal.FileVersion
+	version string // of the keys or the ticket cache; see renewal.Request
 }
 
 func readClientFiles(options InitiatorOptions) (f clientFiles, err error) {
@@ -62,9 +61,16 @@ func readClientFiles(options InitiatorOptions) (f clientFiles, err error) {
 	if err != nil {
 		return f, err
 	}
-	f.version = renewal.FileVersion(path)
-	f.keys, err = readKeytab(path, f.client, f.config)
-	return f, err
+	if f.keys, err = readKeytab(path, f.client, f.config); err != nil {
+		return f, err
+	}
+	// Only another key deserves another attempt, and not a new export of a rejected one.
+	version := sha256.New()
+	for _, entry := range f.keys.Entries {
+		version.Write(entry.Key.KeyValue)
+	}
+	f.version = string(version.Sum(nil))
+	return f, nil
 }
 
 // findService returns the principal of the broker on a host.

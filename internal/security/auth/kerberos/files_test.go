@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -137,6 +138,27 @@ func TestKeytabIsTheFallbackForTheTicketCache(t *testing.T) {
 		if err != nil || (f.keys != nil) != wantKeytab || f.client.String() != principal {
 			t.Errorf("with the cache %s, the client is %s and has the keys %v: %v", cache, f.client, f.keys != nil, err)
 		}
+	}
+}
+
+func TestClientFindsItsKeyAsJavaDoes(t *testing.T) {
+	s := kerberostest.NewService(t, "a")
+	home := filepath.Dir(s.Keytab)
+	t.Setenv("HOME", home)
+	t.Setenv("USERPROFILE", home)
+	s.Keytab = filepath.Join(home, "krb5.keytab")
+	writeFile(t, s.ConfigFile, "[LibDefaults]\ndefault_realm = "+kerberostest.Realm)
+	read := func(keys ...kerberostest.Key) clientFiles {
+		s.WriteKeytab(keys...)
+		return must(readClientFiles(InitiatorOptions{UseKeytab: true, Principal: s.Key.Name, ConfigFile: s.ConfigFile}))
+	}
+	appended, ofOther := s.Key, s.Key
+	appended.Password, ofOther.Name = "second", "other"
+	if both, last := read(s.Key, appended), read(appended); !slices.Equal(both.keys.Entries[0].Key.KeyValue, last.keys.Entries[0].Key.KeyValue) {
+		t.Error("the earlier of two keys with one version comes first")
+	}
+	if first := read(s.Key).version; first != read(ofOther, s.Key).version || first == read(appended).version {
+		t.Error("the version does not follow the client's own keys")
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 )
 
-// readKeytab returns the keys of one principal from a keytab file, with the highest key version first. It omits the keys whose
-// encryption type is not permitted, and fails if no key remains.
+// readKeytab returns the keys of one principal from a keytab file, with the highest key version first. As in Java, a later
+// entry precedes an earlier one of the same version. It omits the keys whose encryption type is not permitted, and fails if no key remains.
 func readKeytab(path string, principal Principal, cfg *krb5Config) (_ *keytab.Keytab, err error) {
 	defer recoverFromMalformed("the keytab "+path, &err)
 	data, err := os.ReadFile(path)
@@ -25,7 +25,7 @@ func readKeytab(path string, principal Principal, cfg *krb5Config) (_ *keytab.Ke
 	}
 	var others []string
 	var typeError error
-	for _, entry := range all.Entries {
+	for _, entry := range slices.Backward(all.Entries) {
 		owner := Principal{entry.Principal.Components, entry.Principal.Realm}
 		if !owner.equalFold(principal) {
 			others = append(others, owner.String())

@@ -51,7 +51,7 @@ func (p profile) readFile(path string, depth int) error {
 			err = p.readDirectory(strings.TrimSpace(argument), depth+1)
 		case line[0] == '[':
 			section, _, _ := strings.Cut(line[1:], "]")
-			enclosing = []string{strings.TrimSpace(section)}
+			enclosing = []string{strings.ToLower(strings.TrimSpace(section))} // Java ignores the letter case of a section.
 		case len(enclosing) == 0: // MIT Kerberos ignores the text before the first section.
 		case line[0] == '}' && len(enclosing) > 1:
 			enclosing = enclosing[:len(enclosing)-1]
