@@ -39,13 +39,16 @@ func checkBackup(t *testing.T, server *Server, bin string) {
 	for _, c := range []struct{ name, setting, cause string }{
 		{"secret", "AWS_SECRET_ACCESS_KEY=secret-of-nobody", "SignatureDoesNotMatch"},
 		{"access key", "AWS_ACCESS_KEY_ID=nobody", "InvalidAccessKeyId"},
-		{"no credentials", "AWS_ACCESS_KEY_ID=", "found no credentials"},
+		{"empty access key", "AWS_ACCESS_KEY_ID=", "only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
 		{"bucket", strings.Replace(url, Bucket, "missing", 1), "NoSuchBucket"},
 		{"endpoint", strings.Replace(url, server.Addr, ports.FreeAddr(t), 1), "connection refused"},
 		{"secret in URL", strings.Replace(url, "//", "//writer:secret-of-the-writer@", 1), "must not contain credentials"},
 	} {
 		t.Run(c.name, func(t *testing.T) { server.runScript(t, bin, "mistake", c.setting, "CAUSE="+c.cause) })
 	}
+	t.Run("no credentials", func(t *testing.T) {
+		server.runScript(t, bin, "mistake", append(Identity{}.Env(), "CAUSE=found no credentials")...)
+	})
 	t.Run("read-only", func(t *testing.T) {
 		server.runScript(t, bin, "mistake", append(ReadOnly.Env(), "CAUSE=AccessDenied")...)
 	})

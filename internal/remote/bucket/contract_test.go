@@ -70,6 +70,7 @@ func checkS3Contract(t *testing.T, server *s3server.Server) {
 
 	s3server.Identity{AccessKey: s3server.ReadWrite.AccessKey, SecretKey: "wrong"}.Setenv(t)
 	checkUnavailable(t, openStore(t, url), "SignatureDoesNotMatch")
+	s3server.ReadWrite.Setenv(t)
 	server.Stop()
 	checkUnavailable(t, store, "refused")
 	must(t, server.Start())
