@@ -102,7 +102,8 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 	log := p.log
 	p.mu.Unlock()
 	if e == endRename && log != nil && !p.IsHidden() {
-		_ = r.hideLog(log) // The partitions that need either name try again, and report the error.
+		// The log lacks its topic ID if that could not be written. After an error, the partitions that need either name try again.
+		_ = r.renameLog(log, p.otherTP().Topic)
 	}
 	if e == endStop || e == endRename {
 		return
@@ -288,10 +289,10 @@ func (r *Replicas) findLog(p *Partition, mp *metadata.Partition) (*commitlog.Log
 			err = r.renameLog(renamed, p.Topic)
 		case log.TopicID() == p.TopicID:
 			return r.resolveDuplicates(p.tp(), mp), nil
-		case log.TopicID() == (metadata.TopicID{}): // see restoreTopicID
+		case log.TopicID() == (metadata.TopicID{}) && r.claimsUnidentifiedLog(p): // see restoreTopicID
 			return log, nil
 		case r.store.Image().Hidden(log.TopicID()) != nil && !p.IsHidden():
-			err = r.hideLog(log)
+			err = r.renameLog(log, metadata.HiddenName(p.Topic, log.TopicID()))
 		default:
 			r.removeOrphanLog(log)
 		}
@@ -299,6 +300,13 @@ func (r *Replicas) findLog(p *Partition, mp *metadata.Partition) (*commitlog.Log
 			return nil, err
 		}
 	}
+}
+
+// claimsUnidentifiedLog reports whether a directory with the partition's name and without a topic ID is the partition's log. Otherwise
+// an earlier topic of that name has left it, and serving it would replace the partition's records with other ones, or with none.
+func (r *Replicas) claimsUnidentifiedLog(p *Partition) bool {
+	isIdentifiedByName := p.IsHidden()
+	return (isIdentifiedByName || p.isAddedAtStart) && r.findRenamedLog(p) == nil
 }
 
 // resolveDuplicates returns the log of a partition, after it has quarantined the copies outside the assigned log directory.
@@ -311,10 +319,11 @@ func (r *Replicas) resolveDuplicates(tp commitlog.TP, mp *metadata.Partition) *c
 }
 
 // removeOrphanLog removes a log that belongs to no existing topic. It deletes the log if the topic is known to be
-// deleted, and quarantines it otherwise.
+// deleted, or if a power failure has left neither its topic ID nor a record. It quarantines any other log.
 func (r *Replicas) removeOrphanLog(log *commitlog.Log) {
 	msg, dispose := "topic ID mismatch; quarantining partition directory", r.dirs.Quarantine
-	if r.deleted[log.TopicID()] {
+	isBlank := log.TopicID() == (metadata.TopicID{}) && log.Err() == nil && log.End() == 0
+	if isBlank || r.deleted[log.TopicID()] {
 		msg, dispose = "topic was deleted while broker was down; deleting partition directory", r.dirs.Delete
 	}
 	r.logger.Warn(msg, "topic", log.TP().Topic, "partition", log.TP().Partition, "dir", log.Dir(), "id", log.TopicID())

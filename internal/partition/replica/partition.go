@@ -36,7 +36,8 @@ type Partition struct {
 	// IsRepairFailing is set while the replica cannot upload the records that tiered storage lacks; see TruncateFullyAndStartAt.
 	IsRepairFailing atomic.Bool
 
-	hadLog bool // a log existed in an earlier run but was not found at startup
+	hadLog         bool // a log existed in an earlier run but was not found at startup
+	isAddedAtStart bool // the partition may have a log from an earlier run
 	// displacedEnd is the end of the records that were found outside the assigned log directory and have not been
 	// truncated, or 0. After a crash, committed ones may be above the high watermark.
 	displacedEnd atomic.Int64

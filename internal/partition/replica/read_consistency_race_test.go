@@ -265,7 +265,7 @@ func closed(c chan struct{}) bool {
 	}
 }
 
-func mustDo(t *testing.T, errs ...error) {
+func mustDo(t testing.TB, errs ...error) {
 	t.Helper()
 	if err := errors.Join(errs...); err != nil {
 		t.Error(err)

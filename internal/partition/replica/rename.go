@@ -59,11 +59,6 @@ func (p *Partition) mayHaveRecords() bool {
 	return end > 0 || p.Offline()
 }
 
-// hideLog gives a log the hidden name of its topic, which frees the name that clients know.
-func (r *Replicas) hideLog(log *commitlog.Log) error {
-	return r.renameLog(log, metadata.HiddenName(log.TP().Topic, log.TopicID()))
-}
-
 // renameLog renames a log, after it has chosen among the copies that several log directories may have.
 func (r *Replicas) renameLog(log *commitlog.Log, name string) error {
 	tp := log.TP()

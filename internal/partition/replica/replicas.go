@@ -343,9 +343,9 @@ func (r *Replicas) add(t *topic, desired *target, loads []commitlog.DirStatus, i
 	p := &Partition{
 		Topic: t.name, TopicID: t.id, Index: desired.partition.ID, Traffic: t.traffic, replicas: r,
 		state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch},
-		role:  newOffline(opening),
+		role:  newOffline(opening), isAddedAtStart: r.starting.Load(),
 	}
-	p.hadLog = inheritsRecords || r.starting.Load() && r.logVanished(p, desired.partition)
+	p.hadLog = inheritsRecords || p.isAddedAtStart && r.logVanished(p, desired.partition)
 	p.config.Store(t.config)
 	dir, placed := r.chooseLogDir(p.tp(), desired.partition, loads)
 	for i := range loads {

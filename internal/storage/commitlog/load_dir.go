@@ -261,9 +261,8 @@ func (d *Dirs) register(l *Log) {
 		d.logs[l.tp] = l
 		return
 	}
-	if first.topicID == l.topicID && isLonger(l, first) ||
-		// for example, a dangling symlink
-		first.topicID != l.topicID && first.err != nil && first.topicID == (protocol.UUID{}) {
+	isOnlyIdentified := first.topicID == (protocol.UUID{}) && l.topicID != first.topicID // the other may be a dangling symlink
+	if isOnlyIdentified || first.topicID == l.topicID && isLonger(l, first) {
 		d.logs[l.tp], l = l, first
 	}
 	d.duplicates[l.tp] = append(d.duplicates[l.tp], l)
