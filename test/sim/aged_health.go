@@ -59,8 +59,9 @@ func (p *healthProbe) checkOutage(name string, operation func(*chaos.Client) err
 	}
 	// The outage may have ended since the last attempt, and another may have begun. Only a report that is wrong twice,
 	// between three failures, is a violation.
-	// The wait makes the second report a new one, because brokers reuse a recent poll.
-	if p.tryLeadersAtOnce(operation) == nil || !wait(p.produceCtx, time.Second) {
+	// A broker reports a slow replica only after a write has waited for health.Patience, and brokers reuse a recent poll.
+	secondReportAt := time.Now().Add(health.Patience + time.Second)
+	if p.tryLeadersAtOnce(operation) == nil || !wait(p.produceCtx, time.Until(secondReportAt)) {
 		return
 	}
 	// The last attempt coincides with the reports.

@@ -191,8 +191,12 @@ func (h *aged) checkOrders() {
 	w.stop()
 	w.poll(h.t.Context())
 	w.poll(h.t.Context())
+	var all []source
 	for _, c := range w.copies {
-		h.restoreSources(c, kept)
+		all = append(all, c.sources...)
+	}
+	for _, c := range w.copies {
+		h.restoreSources(c, all, kept)
 	}
 	if err := h.undo.ledger.checkKept(kept); err != nil {
 		h.abort("in %s, %v", ordersTopic.name, err)
@@ -200,8 +204,8 @@ func (h *aged) checkOrders() {
 }
 
 // restoreSources restores the sources of a copy onto a new node, and adds their orders to kept. A source that has lost an object adds
-// only what --accept-loss brings back.
-func (h *aged) restoreSources(c bucketCopy, kept map[order]bool) {
+// only what --accept-loss brings back. all has the sources of every copy, because a copy may already hold those of the next one.
+func (h *aged) restoreSources(c bucketCopy, all []source, kept map[order]bool) {
 	frozen := h.newBucket(c.disk)
 	frozen.heal()
 	m := h.startRestorer(frozen)
@@ -216,7 +220,7 @@ func (h *aged) restoreSources(c bucketCopy, kept map[order]bool) {
 		switch {
 		case !s.checkpoint.IsFinal():
 			req.Checkpoint = s.checkpoint.Number
-		case slices.ContainsFunc(c.sources, s.precedesFinal):
+		case slices.ContainsFunc(all, s.precedesFinal):
 			req.AtMs = s.checkpoint.Time.UnixMilli()
 		}
 		h.changeBackup(m.c, req)
