@@ -227,6 +227,9 @@ func (m *Manager) create(ctx context.Context, req *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := m.checkSchemas(ctx, set, view); err != nil {
+		return nil, err
+	}
 	r.SourceClusterId = view.clusterID
 	adoptable := set.allowAdoption(m.Store.Image(), view)
 	resp := trial.plan(ctx, set, view)
@@ -267,6 +270,15 @@ func (m *Manager) alter(ctx context.Context, req *request) (*response, error) {
 	set, err := compileSettings(r)
 	if err != nil {
 		return nil, rejectf("%v", err)
+	}
+	if !slices.Equal(r.IncludeTopics, current.IncludeTopics) || !slices.Equal(r.ExcludeTopics, current.ExcludeTopics) {
+		trial := m.newLink(r)
+		defer trial.source.close()
+		if view, err := trial.checkSource(ctx, r); err == nil { // The patterns may change while the source is down.
+			if err := m.checkSchemas(ctx, set, view); err != nil {
+				return nil, err
+			}
+		}
 	}
 	var adoptable []string
 	if req.Bootstrap != nil || req.ConfigFile != nil || req.Adopt > 0 {

@@ -77,6 +77,10 @@ func (p *planner) checkSelection() {
 		return metadata.IsInternal(name) || !p.set.topics.selects(name) || !p.set.isReserved(name)
 	})
 	p.noteList("these topics begin with __, and are copied only if an --include pattern that also begins with __ matches them", reserved)
+	if p.set.omitsSchemas(p.img, p.view) {
+		p.note("the source's schemas are not copied, so consumers need the source's registry for any record that has a schema; "+
+			"--include %s copies them", schemasTopic)
+	}
 	if p.set.ConfigFile != "" || len(p.topics) == 0 {
 		p.note("the source hides the topics on which the mirror's user lacks DESCRIBE, so check that no topic is missing from the list")
 	}

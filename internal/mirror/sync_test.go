@@ -150,6 +150,25 @@ func TestSchemasFollow(t *testing.T) {
 	}, jockotest.SchemaRegistry())
 }
 
+func TestSelectionDoesNotLeaveRecordsToOtherSchemas(t *testing.T) {
+	withPair(t, func(t *testing.T, source, local *side) {
+		source.callRegistry("POST", "/subjects/orders-value/versions", `{"schema":"\"long\""}`)
+		for topic, value := range map[string]string{"orders": "\x00\x00\x00\x00\x01\x0e", "counts": "\x00\x00\x00\x00\x00\x00\x00\x07", "text": "a"} {
+			source.CreateTopic(topic, 1)
+			source.produce(topic, value)
+		}
+		include := func(patterns ...string) func(*request) { return func(r *request) { r.IncludeTopics = patterns } }
+		_, err := local.try(protocol.MirrorCreate, from(source), include("orders", "text"))
+		expectText(t, err, "The records of orders have the IDs of schemas")
+		local.do(protocol.MirrorCreate, from(source), dryRun, include("orders", "_schemas"))
+		local.do(protocol.MirrorCreate, from(source), dryRun, include("orders"), func(r *request) { r.ExcludeTopics = []string{"_schemas"} })
+
+		expectText(t, local.do(protocol.MirrorCreate, from(source), include("counts", "text")).Notes, "schemas are not copied")
+		_, err = local.try(protocol.MirrorAlter, include("counts", "text", "orders"))
+		expectText(t, err, "The records of orders have the IDs of schemas")
+	}, jockotest.SchemaRegistry())
+}
+
 func login(user string) kgo.Opt {
 	return kgo.SASL(scram.Auth{User: user, Pass: user + "-secret"}.AsSha256Mechanism())
 }
