@@ -253,6 +253,8 @@ var workloads = []*workload{
 		ownBrokers: true, long: true, run: importKafka(shape{topics: 10, parts: 100, bytes: 11_000_000}),
 		goals: []goal{lower("import s", 0, 0).atMost(30), lower("peak RSS MiB", 0, 0).atMost(200)},
 	},
+	choresRow("everyday-small", 100_000),
+	choresRow("everyday-large", 10_000_000),
 	{
 		name: "schema-registry", title: "start with 100,000 Avro schemas of 12 fields, and lookups by ID (Jocko only)", placement: free,
 		ownBrokers: true, run: loadSchemas,

@@ -122,6 +122,7 @@ var agedOnlineCommands = []sim.Command{
 	{Line: "topic alter $TOPIC --partitions 9 --dry-run"},
 	{Line: "topic alter $TOPIC --replication-factor 3 --dry-run"},
 	{Line: "topic consume jobs --exit --group idle --dry-run"},
+	{Line: "topic copy $TOPIC new --dry-run"},
 	{Line: "topic create new --dry-run"},
 	{Line: "topic delete $TOPIC --dry-run"},
 	{Line: "topic describe $TOPIC"},

@@ -47,6 +47,7 @@ var commandsWithoutLoss = map[string]string{
 	"token create":           "only adds",
 	"token renew":            "only extends",
 	"topic consume":          "commits offsets like any consumer",
+	"topic copy":             "only adds, and replaces a file only with --overwrite",
 	"topic create":           "only adds",
 	"topic produce":          "only adds",
 	"user create":            "only adds",

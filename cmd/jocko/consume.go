@@ -32,6 +32,9 @@ the command waits for more records until it is interrupted.
 --offset sets the start position in each partition and --until the end: --offset 100 --until 200
 prints records 100 to 199, and --offset 2h --until 1h prints one hour of records.
 
+--key, --search and --filter print only the matching records, and --count counts those. See
+jocko help filter.
+
 Records of aborted transactions are skipped, and each partition is read only up to its first open
 transaction. With --exit, the command waits up to a second for such a transaction to end, and
 otherwise stops there with a warning. --uncommitted, or the client property
@@ -55,7 +58,8 @@ unchanged, with a warning, and the exit status is 1. --raw and --schema-registry
 
 --key-format and --value-format print other data as JSON in the same way: integer (Kafka's Short,
 Integer and Long serializers), msgpack or cbor. auto tries the registry and then guesses, as the
-web console does. none prints the data unchanged.
+web console does. none prints the data unchanged. With json, --format json prints plain JSON data
+as an object instead of a string, so that jq can select its fields.
 
 --format json prints one object per line, from which jocko produce --format json restores the same
 bytes. What is not UTF-8 is base64-encoded, as in key_base64, and decoded data is followed by its
@@ -75,8 +79,7 @@ type consume struct {
 	delimiter    string
 	keyDelimiter string
 	null         string
-	keyFormat    string
-	valueFormat  string
+	find         findFlags
 	offset       string
 	until        string
 	regex        bool
@@ -103,7 +106,9 @@ func newConsume() *cobra.Command {
   jocko consume orders --offset 2026-01-02T15:04:05Z --partition 0 --partition 3
   jocko consume orders refunds '/audit-.*/' --offset 2h --until 1h --format '%t %o %s\n'
   jocko consume orders --format '%p/%o %k: %s\n'
-  jocko consume orders --exit --format json | jq .value
+  jocko consume orders --exit --key customer-7
+  jocko consume orders --exit --offset 2h --filter 'value.total > 100'
+  jocko consume orders --exit --json --value-format json | jq '{offset, total: .value.total}'
   jocko consume orders --schema-registry http://localhost:8081
   jocko consume word-counts --value-format integer --key-delimiter =
   jocko consume orders --group payments --group-protocol consumer
@@ -130,8 +135,7 @@ func newConsume() *cobra.Command {
 	f.StringVarP(&c.keyDelimiter, "key-delimiter", "K", "",
 		"print keys, with this text between key and value")
 	f.StringVar(&c.null, "null", "", "text to print for a null key or value")
-	f.StringVar(&c.keyFormat, "key-format", string(serde.Schema), "how to decode keys: "+serde.FormatNames)
-	f.StringVar(&c.valueFormat, "value-format", string(serde.Schema), "how to decode values: "+serde.FormatNames)
+	c.find.addFlags(cmd)
 	f.BoolVar(&c.raw, "raw", false, "print values without delimiters")
 	c.isolation.addFlags(cmd)
 	f.DurationVar(&c.maxWait, "max-wait", defaultMaxWait,
@@ -146,10 +150,13 @@ func newConsume() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
 	for _, name := range []string{"key-format", "value-format"} {
 		cmd.MarkFlagsMutuallyExclusive("raw", name)
-		completeValues(cmd, name, "auto", "schema", "integer", "msgpack", "cbor", "none")
 	}
 	c.group.addFlags(cmd, &c.conn)
 	c.addShareGroupFlag(cmd)
+	for _, name := range queryFlagNames { // A group would never receive the other records.
+		cmd.MarkFlagsMutuallyExclusive("group", name)
+		cmd.MarkFlagsMutuallyExclusive("share-group", name)
+	}
 	completeValues(cmd, "format", "json")
 	completeValues(cmd, "offset", "beginning", "end")
 	completeValues(cmd, "until", "end", "now")
@@ -198,29 +205,34 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
-	if c.raw {
-		return c.runConsumer(cmd, args, format)
-	}
 	cluster := lazyConnection{conn: &c.conn}
 	defer cluster.close()
 	d, err := c.deserializer(cmd.Context(), &cluster)
 	if err != nil {
 		return err
 	}
-	f := decodingFormatter{deserializer: d, next: format, stderr: cmd.ErrOrStderr(), isMember: c.group.ID+c.shareGroup != ""}
-	if err := c.runConsumer(cmd, args, f.format); err != nil {
+	p := &printer{w: cmd.OutOrStdout(), format: format, remaining: c.count}
+	if p.finder, err = c.find.newFinder(cmd, d); err != nil {
 		return err
+	}
+	f := decodingFormatter{deserializer: d, next: format, stderr: cmd.ErrOrStderr(), isMember: c.group.ID+c.shareGroup != ""}
+	if !c.raw {
+		p.format = f.format
+	}
+	if err := c.runConsumer(cmd, args, p); err != nil {
+		return err
+	}
+	if p.finder != nil && !c.dryRun {
+		p.finder.report(cmd.ErrOrStderr())
 	}
 	return f.err()
 }
 
 // deserializer returns the decoding selected by the flags.
-func (c *consume) deserializer(ctx context.Context, cluster *lazyConnection) (d serde.Deserializer, err error) {
-	if d.Key, err = serde.ParseFormat(c.keyFormat); err != nil {
-		return d, usagef("--key-format: %w", err)
-	}
-	if d.Value, err = serde.ParseFormat(c.valueFormat); err != nil {
-		return d, usagef("--value-format: %w", err)
+func (c *consume) deserializer(ctx context.Context, cluster *lazyConnection) (serde.Deserializer, error) {
+	d, err := c.find.parseFormats()
+	if err != nil || c.raw && c.find.query.IsEmpty() {
+		return d, err
 	}
 	d.KeepsOriginal = c.format == "json"
 	registry, err := c.registry.external(c.conn.timeout)
@@ -234,7 +246,7 @@ func (c *consume) deserializer(ctx context.Context, cluster *lazyConnection) (d 
 	return d, nil
 }
 
-func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.Formatter) error {
+func (c *consume) runConsumer(cmd *cobra.Command, args []string, p *printer) error {
 	warnOfTimeAsOffset(cmd, "offset", "until")
 	start, end, err := c.parseRange(time.Now())
 	if err != nil {
@@ -247,7 +259,6 @@ func (c *consume) runConsumer(cmd *cobra.Command, args []string, format records.
 	if err != nil {
 		return &usageError{err}
 	}
-	p := &printer{w: cmd.OutOrStdout(), format: format, remaining: c.count}
 	if cmd.Flags().Changed("share-group") {
 		return c.runShareMember(cmd, wanted, p)
 	}
@@ -335,13 +346,19 @@ func (c *consume) parseRange(now time.Time) (start records.Start, end records.En
 type printer struct {
 	w         io.Writer
 	format    records.Formatter
-	remaining int64 // records left to print; 0 means no limit
+	finder    *finder // nil prints every record
+	remaining int64   // records left to print; 0 means no limit
 	text      []byte
 }
 
 // Write buffers one formatted record. It returns records.ErrStop when --count is reached, and fails if the record is
-// malformed or the output cannot be written.
+// malformed, if the finder fails, or if the output cannot be written.
 func (p *printer) Write(r *records.Record) (err error) {
+	if p.finder != nil {
+		if isMatch, err := p.finder.match(r); !isMatch {
+			return err
+		}
+	}
 	if p.text, err = p.format(p.text, r); err != nil {
 		return err
 	}

@@ -32,6 +32,8 @@ func TestSchemaRegistry(t *testing.T) {
 	forApply := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
 	forCopies := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
 	forAmbiguity := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	forEveryday := jockotest.Start(t, jockotest.SchemaRegistry()).Addr()
+	otherRegistry := jockotest.Start(t, jockotest.SchemaRegistry()).SchemaRegistryURL()
 	withACLs := jockotest.Start(t, jockotest.SchemaRegistry(), jockotest.Authorizer("User:admin"),
 		jockotest.User("admin", "secret"), jockotest.User("writer", "secret")).Addr()
 	testscript.Run(t, testscript.Params{
@@ -43,6 +45,8 @@ func TestSchemaRegistry(t *testing.T) {
 			e.Setenv("BOOTSTRAP_FOR_APPLY", forApply)
 			e.Setenv("BOOTSTRAP_FOR_COPIES", forCopies)
 			e.Setenv("BOOTSTRAP_FOR_AMBIGUITY", forAmbiguity)
+			e.Setenv("BOOTSTRAP_FOR_EVERYDAY", forEveryday)
+			e.Setenv("OTHER_REGISTRY", otherRegistry)
 			e.Setenv("BOOTSTRAP_WITH_ACLS", withACLs)
 			e.Setenv("REGISTRY", server.URL)
 			e.Setenv("HOME", e.WorkDir)

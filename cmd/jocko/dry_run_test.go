@@ -58,6 +58,9 @@ var dryRunCases = []dryRunCase{
 	{command: "config unset", accepted: "topic orders max.message.bytes", rejected: []string{"topic none retention.ms"}},
 	{command: "produce", accepted: "created input", rejected: []string{"small input", "compacted input", "orders input -p 9 --value-format none", "a/b input", "mirrored input"}},
 	{command: "topic produce", accepted: "orders input --value-format none"},
+	{command: "topic copy", accepted: "orders copied", rejected: []string{
+		"none copied", "orders small", "orders compacted", "orders mirrored", "orders big --replicas 3", "orders --to-file input", "--from-file input other",
+	}},
 	{command: "perf produce", accepted: "orders -n 1", rejected: []string{"small -n 1", "mirrored -n 1"}},
 	{command: "perf latency", accepted: "orders -n 1"},
 	{command: "consume", accepted: "orders --exit -g new", rejected: []string{"none --exit -g new"}},

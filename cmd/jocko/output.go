@@ -118,7 +118,8 @@ func writeJSONLine(w io.Writer, v any) error {
 // selectsJSON reports whether the parsed flags of cmd include --json or --format json.
 func selectsJSON(cmd *cobra.Command) bool {
 	format := cmd.Flags().Lookup("format")
-	return format != nil && format.Value.String() == string(formatJSON)
+	hasOwnFlag, _ := cmd.Flags().GetBool("json") // The --format of produce describes its input.
+	return hasOwnFlag || format != nil && format.Value.String() == string(formatJSON)
 }
 
 // columnGap is the number of spaces after the widest cell of a column.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,16 +16,28 @@ import (
 
 const produceLong = `Produce records from files or standard input.
 
-The input is split at each --delimiter, which is not part of the record. Data after the last
-delimiter is also a record, so "a\nb" and "a\nb\n" produce the same two records. All other bytes
-are sent unchanged, unless the topic has a schema. With --raw, the input is split every --raw-bytes
-bytes instead, so that jocko consume --raw reproduces the stream exactly. With --whole, each file
-is one record.
+By default, each line is a record. Windows line ends, a byte order mark and blank lines are ignored.
+With --delimiter, the input is split at that text instead, and every other byte is sent unchanged,
+unless the topic has a schema. Data after the last delimiter is also a record. With --raw, the input
+is split every --raw-bytes bytes, so that jocko consume --raw reproduces the stream exactly. With
+--whole, each file is one record.
 
-With --format json, each line is an object as written by jocko consume --format json, with at
-least a key or a value. An invalid line or an unknown field ends the input: the preceding lines
-are sent and that line is not. A record goes to the partition in its partition field, if it has one.
---partition overrides that field, and --partition -1 ignores it.
+--format selects another form of input. JSON may have one object on each line, or be an array.
+
+  csv     A table with a header. Each row becomes a JSON object. A column has the type of its field
+          in the topic's schema. Without a schema, it has numbers, booleans or else text.
+  jsonl   Each object is the value of a record.
+  json    Each object is a record as jocko consume --json or kcat -J prints it, with at least a key
+          or a value. It goes to the partition in its partition field, if it has one. --partition
+          overrides that field, and --partition -1 ignores it.
+
+--key-field takes each key from a column or a field, such as customer.id. Without --format, it
+detects whether the input is CSV or JSON. --json prints the result as JSON, and selects
+--format json unless you give --format or --key-field.
+
+An invalid line ends the input: the preceding records are sent, and the error names the line and
+the --skip with which to continue. So does a consumed record that the topic's retention would
+delete at once. To copy a whole topic, or to save one in a file, use jocko topic copy.
 
 If the schema registry has the subject TOPIC-value, each value is JSON as jocko consume prints it,
 and the command encodes it in Confluent's wire format with the subject's latest schema. A record
@@ -43,7 +56,8 @@ value with this topic's schema instead.
 
 A topic that does not exist is created if the cluster allows that, and the command says so.
 
-Records with a key are partitioned as in Kafka's own clients. Records without a key are assigned
+Records with a key are partitioned as in Kafka's Java client. If another client's partitioner has
+placed the keys of a compacted topic, the command uses that one. Records without a key are assigned
 round-robin in growing runs: one per partition, then two, then four, up to a full batch. Small
 inputs therefore spread over all partitions, unlike with Kafka's sticky partitioner, and large
 inputs fill whole batches. Order is preserved within a partition.
@@ -52,7 +66,9 @@ On interrupt, the command stops reading, sends the records it has read, and prin
 
 type produce struct {
 	conn         connection
-	format       string
+	input        inputFlags
+	partitioner  string
+	allowExpired bool
 	delimiter    string
 	keyDelimiter string
 	key          string
@@ -87,17 +103,17 @@ func newProduce() *cobra.Command {
   jocko produce orders --key-delimiter : --codec zstd < orders.txt
   echo '{"id": 7}' | jocko produce orders
   jocko produce images --whole *.png
-  jocko consume orders --exit --json | jocko produce copy --json --partition -1`,
+  jocko produce orders orders.csv --key-field id
+  jocko produce orders orders.jsonl --key-field customer.id --json`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: c.complete,
 		RunE:              c.run,
 	}
 	c.addFlags(cmd)
-	cmd.MarkFlagsMutuallyExclusive("format", "json")
 	cmd.MarkFlagsMutuallyExclusive("raw", "whole", "delimiter")
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
 	cmd.MarkFlagsMutuallyExclusive("whole", "key-delimiter")
-	completeValues(cmd, "format", "lines", "json")
+	completeValues(cmd, "partitioner", "murmur2", "crc32", "fnv1a")
 	completeValues(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
 	completeValues(cmd, "acks", "all", "1", "0")
 	addDryRunFlag(cmd, &c.dryRun)
@@ -111,20 +127,21 @@ func newProduce() *cobra.Command {
 
 func (c *produce) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	addJSONFlag(cmd, &c.format)
-	f.StringVarP(&c.format, "format", "f", "lines", "input format: `lines` or json")
+	c.input.addFlags(cmd)
 	f.StringVarP(&c.delimiter, "delimiter", "D", `\n`,
-		`record delimiter; escapes: \n \r \t \0 \xHH`)
+		`record delimiter, which keeps all other bytes; escapes: \n \r \t \0 \xHH`)
 	f.StringVarP(&c.keyDelimiter, "key-delimiter", "K", "",
 		"delimiter between key and value; a record without it has no key")
 	f.StringVarP(&c.key, "key", "k", "", "default key for records without one")
 	f.StringVar(&c.null, "null", "",
-		"treat a key or value equal to this text as null (default none)")
+		"treat a key, value or CSV cell equal to this text as null (default none)")
 	allowEmptyFlags(cmd, "makes empty ones null", "null")
 	f.StringArrayVarP(&c.headers, "header", "H", nil,
 		"add a `key=value` header to every record; may be repeated")
 	f.Int32VarP(&c.partition, "partition", "p", -1,
 		"partition to produce to (-1: by key, or round-robin)")
+	f.StringVar(&c.partitioner, "partitioner", "", "place keys with this `hash`: "+records.PartitionerHelp)
+	f.BoolVar(&c.allowExpired, "allow-expired", false, "also send records that the topic's retention would delete at once")
 	f.BoolVar(&c.raw, "raw", false, "split the input by size instead of by delimiter")
 	f.IntVar(&c.rawBytes, "raw-bytes", 1<<19, "record size for --raw")
 	f.BoolVar(&c.whole, "whole", false, "send each file, or standard input, as one record")
@@ -163,16 +180,12 @@ func (c *produce) complete(cmd *cobra.Command, args []string,
 
 func (c *produce) plan(cmd *cobra.Command, topic string) (*records.Plan, error) {
 	p := &records.Plan{
-		Topic: topic, Parser: records.LineParser{Partition: c.partition, JSON: c.format == "json"}, Whole: c.whole,
+		Topic: topic, Parser: records.LineParser{Partition: c.partition}, Whole: c.whole, AllowsExpired: c.allowExpired,
 		BatchBytes: c.batchBytes, Linger: c.linger, Deadline: c.deadline, Timeout: c.conn.timeout,
 	}
 	p.Parser.UseJSONPartition = !cmd.Flags().Changed("partition")
-	if c.format != "json" && c.format != "lines" {
-		return nil, fmt.Errorf("--format %s: want lines or json", c.format)
-	}
-	if p.Parser.JSON && (c.raw || c.whole || c.keyDelimiter != "" || c.null != "") {
-		return nil, errors.New(
-			"--format json cannot be combined with --raw, --whole, --key-delimiter or --null")
+	if err := c.input.apply(cmd, p); err != nil {
+		return nil, err
 	}
 	delimiter, err := records.Unescape(c.delimiter)
 	if err != nil {
@@ -191,8 +204,15 @@ func (c *produce) plan(cmd *cobra.Command, topic string) (*records.Plan, error) 
 	if cmd.Flags().Changed("key") {
 		p.Parser.Key = []byte(c.key)
 	}
-	if cmd.Flags().Changed("null") {
+	if isNullGiven := cmd.Flags().Changed("null"); isNullGiven && p.Parser.Syntax.IsStructured() {
+		p.CSV.Null = []byte(c.null)
+	} else if isNullGiven {
 		p.Parser.Null = []byte(c.null)
+	}
+	if c.partitioner != "" {
+		if p.Partitioner, err = records.ParsePartitioner(c.partitioner); err != nil {
+			return nil, fmt.Errorf("--partitioner: %w", err)
+		}
 	}
 	if p.Parser.Headers, err = records.ParseHeaders(c.headers); err != nil {
 		return nil, fmt.Errorf("--header: %w", err)
@@ -268,6 +288,11 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 	if err := c.loadEncoders(cmd, plan, &cluster); err != nil {
 		return err
 	}
+	plan.OnWarning = func(text string) { printAboveProgress(cmd.ErrOrStderr(), "warning: "+escapeLine(text)) }
+	if !c.quiet {
+		plan.OnNote = func(text string) { printAboveProgress(cmd.ErrOrStderr(), escapeLine(text)) }
+	}
+	c.input.warnOfTables(cmd, plan, args[1:])
 	if c.dryRun {
 		return previewProduce(cmd, &c.conn, plan, inputs, inputNames(args[1:]))
 	}
@@ -279,18 +304,25 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer pipeline.Close()
-	if !c.quiet && len(args) == 1 && isTerminal(cmd.InOrStdin()) {
+	isTyped := len(args) == 1 && isTerminal(cmd.InOrStdin())
+	if !c.quiet && isTyped {
 		fmt.Fprintln(cmd.ErrOrStderr(), "enter one record per line; Ctrl-D to finish")
 	}
 	started := time.Now()
 	stop := func() {}
-	if !c.quiet && !isTerminal(cmd.InOrStdin()) {
+	if !c.quiet && !isTyped {
 		stop = showProgress(cmd.ErrOrStderr(), func() string { return progress(pipeline, started) })
 	}
 	err = pipeline.Run(cmd.Context(), inputs, inputNames(args[1:]))
 	stop()
 	if !c.quiet || err != nil {
 		fmt.Fprintln(cmd.ErrOrStderr(), summary(pipeline, started))
+	}
+	if err != nil && !isTyped {
+		printResumeAdvice(cmd.ErrOrStderr(), pipeline)
+	}
+	if selectsJSON(cmd) && (!c.quiet || err != nil) {
+		return cmp.Or(err, writeJSON(cmd.OutOrStdout(), newProduceResult(pipeline, err)))
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -87,7 +88,7 @@ func (c *produce) loadEncoders(cmd *cobra.Command, plan *records.Plan, cluster *
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
 		})
 		// Only a JSON record shows whether it needs the topic's schema. Lines without a schema need no encoder at all.
-		if selected != nil || !plan.Parser.JSON {
+		if selected != nil || plan.Parser.Syntax != records.SyntaxRecords {
 			if _, err := registry(); err != nil {
 				return nil, err
 			}
@@ -98,10 +99,14 @@ func (c *produce) loadEncoders(cmd *cobra.Command, plan *records.Plan, cluster *
 			if !hasSchema {
 				return nil, nil
 			}
+			if flags == &c.valueEncoding {
+				maps.Copy(plan.CSV.Types, serializer.Columns())
+			}
 		}
 		return func(d records.Data) ([]byte, error) { return serializer.Encode(ctx, d) }, nil
 	}
-	mayHaveKeys := plan.Parser.JSON || plan.Parser.Key != nil || len(plan.Parser.KeyDelimiter) > 0
+	mayHaveKeys := plan.Parser.Syntax == records.SyntaxRecords || plan.Parser.KeyField != "" || plan.Parser.Key != nil ||
+		len(plan.Parser.KeyDelimiter) > 0
 	if mayHaveKeys || key != nil {
 		if plan.Parser.EncodeKey, err = load(&c.keyEncoding, key); err != nil {
 			return err

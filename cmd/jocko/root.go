@@ -29,7 +29,7 @@ error, 3 the result is incomplete or unknown.`
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
 	addSection(root, "Troubleshoot and repair", newDoctor(), newDebug(), newQuarantine(), newAPIVersions(), newDumpLog(), newDumpMetadata())
 	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(),
-		newDryRunHelp(), newConfirmationHelp(), newMan())
+		newDryRunHelp(), newConfirmationHelp(), newFilterHelp(), newMan())
 	addColorFlag(root)
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true

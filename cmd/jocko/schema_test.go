@@ -41,6 +41,8 @@ func TestSchemas(t *testing.T) {
 		{"partition recover", client.Recovery{Partitions: []client.PartitionRecovery{{
 			Replicas: []*client.Salvage{{Losses: []client.Loss{{}}, UnknownTransactions: []client.UnknownTransaction{{}}}},
 		}}}},
+		{"produce", produceResult{Partitions: []writtenPartition{{}}, Skip: 1}},
+		{"topic copy", copyResult{Notes: []string{"what"}, Warnings: []string{"why"}}},
 		{"schema register", schemaRegistration{"s", 1, 1, "registered"}},
 		{"schema get", schemaregistry.Version{
 			Subject: "s", Version: 1, Definition: schemaregistry.Definition{References: []schemaregistry.Reference{{}}},

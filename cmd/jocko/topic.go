@@ -10,8 +10,8 @@ import (
 )
 
 func newTopic() *cobra.Command {
-	return commandGroup("topic", "Create, list, describe, alter and delete topics",
-		newTopicCreate(), newTopicList(), newTopicDescribe(), newTopicAlter(), newTopicDelete(),
+	return commandGroup("topic", "Create, list, describe, alter, copy and delete topics",
+		newTopicCreate(), newTopicList(), newTopicDescribe(), newTopicAlter(), newTopicCopy(), newTopicDelete(),
 		aliasUnder("topic", newProduce()), aliasUnder("topic", newConsume()))
 }
 

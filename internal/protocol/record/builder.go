@@ -100,16 +100,21 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers ...Header) 
 
 // AppendAt adds a record at offset o, which must be greater than the previous record's.
 func (b *Builder) AppendAt(o Offset, timestamp int64, key, value []byte, headers ...Header) {
-	tail := appendField(b.rec[:0], key)
-	tail = appendField(tail, value)
+	tail := AppendField(b.rec[:0], key)
+	tail = AppendField(tail, value)
 	tail = AppendVarint(tail, int64(len(headers)))
 	for _, h := range headers {
 		tail = AppendVarint(tail, int64(len(h.Key)))
 		tail = append(tail, h.Key...)
-		tail = appendField(tail, h.Value)
+		tail = AppendField(tail, h.Value)
 	}
 	b.rec = tail
 	b.append(o, timestamp, 0, tail)
+}
+
+// AppendEncoded adds a record at the next offset. fields is its encoding from the length of its key to the end of its headers.
+func (b *Builder) AppendEncoded(timestamp int64, fields []byte) {
+	b.append(b.header().BaseOffset()+Offset(b.last)+1, timestamp, 0, fields)
 }
 
 // append adds a record. tail is its encoding from the key length onward.
@@ -133,7 +138,8 @@ func (b *Builder) append(o Offset, timestamp int64, attributes int8, tail []byte
 	b.max = max(b.max, timestamp)
 }
 
-func appendField(b, f []byte) []byte {
+// AppendField appends a key or a value, which is nil if it is null, with its length.
+func AppendField(b, f []byte) []byte {
 	if f == nil {
 		return AppendVarint(b, -1)
 	}

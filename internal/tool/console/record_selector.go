@@ -1,7 +1,6 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 
@@ -27,8 +26,6 @@ type recordSelection struct {
 type selector struct {
 	records.Selection // without limits
 	deserializer      serde.Deserializer
-	search            []byte // in lower case
-	filter            *records.Filter
 	undecoded         int64 // see recordList.Undecoded
 }
 
@@ -38,10 +35,6 @@ func (c *Console) newSelector(call *call, in recordSelection) (*selector, error)
 	if len(in.Search) > maxSearchSize {
 		return nil, invalidf("the search text is longer than %d bytes", maxSearchSize)
 	}
-	filter, err := records.ParseFilter(in.Filter)
-	if err != nil {
-		return nil, invalidf("%v", err)
-	}
 	deserializer, err := c.newDeserializer(call, in.KeyFormat, in.ValueFormat)
 	if err != nil {
 		return nil, err
@@ -49,59 +42,25 @@ func (c *Console) newSelector(call *call, in recordSelection) (*selector, error)
 	committed := cmp.Or(in.Committed, new(!c.opt.ReadUncommitted))
 	s := &selector{
 		Selection:    records.Selection{Topic: in.Topic, Committed: *committed, Interrupt: ctx},
-		deserializer: deserializer, search: bytes.ToLower([]byte(in.Search)), filter: filter,
+		deserializer: deserializer,
 	}
 	if in.Partition != nil {
 		s.Partitions = []int32{*in.Partition}
 	}
-	if in.Search != "" || in.Filter != "" {
-		d := s.matchingDeserializer()
-		s.Match = func(limit context.Context, r *records.Record) (bool, error) {
-			decoded := d.Decode(ctx, r) // not within limit, or a record would be skipped while its schema is loading
-			return s.match(limit, r, &decoded)
+	query := serde.Query{Search: in.Search, Filter: in.Filter}
+	if query.IsEmpty() {
+		return s, nil
+	}
+	matcher, err := serde.NewMatcher(query, deserializer)
+	if err != nil {
+		return nil, invalidf("%v", err)
+	}
+	s.Match = func(limit context.Context, r *records.Record) (bool, error) {
+		verdict, err := matcher.Match(ctx, limit, r) // Within limit, a record would be skipped while its schema is loading.
+		if err == nil && !verdict.IsMatch && verdict.DecodeErr != nil {
+			s.undecoded++
 		}
+		return verdict.IsMatch, err
 	}
 	return s, nil
-}
-
-// matchingDeserializer returns a deserializer that skips the parts of a record that matching does not read.
-func (s *selector) matchingDeserializer() serde.Deserializer {
-	d := s.deserializer
-	if len(s.search) == 0 && !s.filter.ReadsKey() {
-		d.Key = serde.None
-	}
-	if len(s.search) == 0 && !s.filter.ReadsValue() {
-		d.Value = serde.None
-	}
-	return d
-}
-
-// match reports whether a record passes both the filter and the search. It fails like records.Filter.Match.
-func (s *selector) match(ctx context.Context, stored, decoded *records.Record) (bool, error) {
-	passes, err := s.filter.Match(ctx, decoded)
-	if err != nil {
-		return false, err
-	}
-	if passes && s.containsSearch(stored, decoded) {
-		return true, nil
-	}
-	if hasFailed(decoded.KeyDecoding) || hasFailed(decoded.ValueDecoding) {
-		s.undecoded++
-	}
-	return false, nil
-}
-
-// containsSearch reports whether a record has the search text in its key, its value or a header, as stored or as decoded.
-func (s *selector) containsSearch(stored, decoded *records.Record) bool {
-	if len(s.search) == 0 {
-		return true
-	}
-	contains := func(data []byte) bool { return records.ContainsText(data, s.search) }
-	found := contains(stored.Key) || contains(stored.Value) ||
-		decoded.KeyDecoding.Format != "" && contains(decoded.Key) ||
-		decoded.ValueDecoding.Format != "" && contains(decoded.Value)
-	_ = stored.EachHeader(func(key, value []byte) { // the error is reported if the record is shown
-		found = found || contains(key) || contains(value)
-	})
-	return found
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
-	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/internal/tool/serde"
 )
 
@@ -99,7 +98,7 @@ func newPayload(data, text []byte, decoding records.Decoding, limit int) *payloa
 	p := &payload{Size: len(data), Format: "binary", Raw: data[:min(len(data), limit)], Truncated: len(data) > limit}
 	if errors.Is(decoding.Err, context.DeadlineExceeded) {
 		p.Error = "the time limit for decoding was reached"
-	} else if hasFailed(decoding) {
+	} else if serde.FailureOf(decoding) != nil {
 		p.Error = client.ErrorText(decoding.Err)
 	}
 	switch {
@@ -119,11 +118,6 @@ func newPayload(data, text []byte, decoding records.Decoding, limit int) *payloa
 	p.Text = string(bytes.ToValidUTF8(text[:min(len(text), limit)], nil)) // drops a character that was cut in two
 	p.Truncated = p.Truncated || len(text) > limit
 	return p
-}
-
-// hasFailed does not count an unknown schema ID as a failure, because binary data may start with a zero byte by chance.
-func hasFailed(decoding records.Decoding) bool {
-	return decoding.Err != nil && !errors.Is(decoding.Err, schemaregistry.ErrUnknownSchema)
 }
 
 // isText reports whether data is UTF-8 without control characters other than white space and ANSI escapes.

@@ -76,6 +76,8 @@ func (r *chunkReader) read(ctx context.Context, input int, in io.Reader) error {
 		switch {
 		case err == io.EOF:
 			return r.send(ctx, chunk{buf[:pending], buf, input})
+		case errors.As(err, new(conversionError)):
+			return err
 		case err != nil:
 			return fmt.Errorf("read input: %w", err)
 		case complete > 0:

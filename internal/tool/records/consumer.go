@@ -47,9 +47,11 @@ type ConsumeOptions struct {
 	Partitions []int32 // nil selects all; otherwise there must be a single topic and no group
 	// Group, if not nil, is the group to join. Start then applies only to partitions without a valid committed offset,
 	// and must be a timestamp, which may be a special one.
-	Group     *client.GroupOptions
-	Start     Start
-	End       End
+	Group *client.GroupOptions
+	Start Start
+	End   End
+	// Ranges, if not nil, replaces Partitions, Start and End for a single topic without a group.
+	Ranges    map[int32]OffsetRange
 	Committed bool          // skip records of open and aborted transactions
 	MaxWait   time.Duration // how long a broker waits for records
 	Timeout   time.Duration // per request
@@ -103,6 +105,9 @@ func OpenConsumer(ctx context.Context, connect Connect, o ConsumeOptions) (*Cons
 	lookup, err := connect(ctx, kgo.BrokerMaxReadBytes(maxResponseBytes))
 	if err != nil {
 		return nil, err
+	}
+	if o.Ranges != nil {
+		o.Partitions, o.End = slices.Sorted(maps.Keys(o.Ranges)), End{Now: true}
 	}
 	c := &Consumer{
 		opt: o, lookup: lookup, positions: map[protocol.TopicPartition]*position{},

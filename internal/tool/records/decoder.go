@@ -18,8 +18,9 @@ type Record struct {
 	topic       string
 	partition   int32
 	Offset      int64
-	timestamp   int64 // Unix milliseconds
-	appendTime  bool  // the timestamp type is LogAppendTime
+	timestamp   int64        // Unix milliseconds
+	appendTime  bool         // the timestamp type is LogAppendTime
+	Codec       record.Codec // of the record's batch; set only by a Consumer
 	Key, Value  []byte
 	headerCount int
 	rawHeaders  []byte // encoded; see EachHeader
@@ -50,16 +51,18 @@ func (r *Record) set(from *kgo.Record) {
 	*r = Record{
 		topic: from.Topic, partition: from.Partition, Offset: from.Offset, Key: from.Key, Value: from.Value,
 		timestamp: from.Timestamp.UnixMilli(), appendTime: from.Attrs.TimestampType() == 1, headerCount: len(from.Headers),
-		rawHeaders: r.rawHeaders[:0],
+		rawHeaders: r.rawHeaders[:0], Codec: record.Codec(from.Attrs.CompressionType()),
 	}
 	for _, h := range from.Headers {
 		r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Key))), h.Key...)
-		if h.Value == nil {
-			r.rawHeaders = record.AppendVarint(r.rawHeaders, -1)
-		} else {
-			r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Value))), h.Value...)
-		}
+		r.rawHeaders = record.AppendField(r.rawHeaders, h.Value)
 	}
+}
+
+// AppendFields appends the record's key, value and headers as record.Builder.AppendEncoded takes them.
+func (r *Record) AppendFields(dst []byte) []byte {
+	dst = record.AppendField(record.AppendField(dst, r.Key), r.Value)
+	return append(record.AppendVarint(dst, int64(r.headerCount)), r.rawHeaders...)
 }
 
 // clone returns a copy that does not alias the fetch response. Null keys and values stay nil.

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -48,25 +46,21 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 	if err != nil {
 		return preview, err
 	}
-	needsKeys := strings.Contains(client.CleanupPolicy(lookupCtx, client.Wrap(wire), plan.Topic), "compact")
 	// This lookup needs the controller and DESCRIBE on the cluster. A producer needs neither, so its failure is no rejection,
 	// and it comes last in case it uses up the time.
 	mirrored, _ := client.ListMirroredTopics(lookupCtx, client.Wrap(wire))
 	if err := mirrored.CheckWritable(plan.Topic); err != nil {
 		return preview, fmt.Errorf("topic %s: %w", plan.Topic, err)
 	}
-	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(plan.Topic)
+	byKey := t.partitioner.NewFunc(partitions)
 
-	err = parseInputs(ctx, plan, t.maxBytes, inputs, names, func(r *kgo.Record) error {
-		number := preview.Records + 1
-		if err := t.check(r, encodedSize(r), number); err != nil {
-			return err
-		}
-		if needsKeys && r.Key == nil {
+	err = parseInputs(ctx, plan, &t, inputs, names, func(r *kgo.Record) error {
+		number := plan.Skip + preview.Records + 1
+		if t.retention.IsCompacted && r.Key == nil {
 			return fmt.Errorf("record %d has no key: %w", number, kerr.InvalidRecord)
 		}
 		if r.Partition < 0 && r.Key != nil {
-			r.Partition = int32(byKey.Partition(r, partitions))
+			r.Partition = byKey(r.Key)
 		}
 		if slices.Contains(offline, r.Partition) {
 			return fmt.Errorf("record %d is for %s: %w", number, client.PartitionName(plan.Topic, r.Partition), kerr.LeaderNotAvailable)
@@ -105,35 +99,17 @@ func (p *Preview) checkTopic(ctx context.Context, adm client.Client, plan *Plan)
 }
 
 // parseInputs calls f for each record of the inputs, which is valid only during the call.
-func parseInputs(ctx context.Context, plan *Plan, maxBytes int, inputs []io.Reader, names []string, f func(*kgo.Record) error) error {
+func parseInputs(ctx context.Context, plan *Plan, t *target, inputs []io.Reader, names []string, f func(*kgo.Record) error) error {
 	ctx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
-	reader := plan.newReader(maxBytes)
-	go reader.run(ctx, inputs)
-	plan.Parser.now = time.Now()
-	at := inputPosition{names: names}
-	var r kgo.Record
+	reader := plan.startReading(ctx, t, inputs, names)
 	for {
 		select {
 		case c, ok := <-reader.chunks:
 			if !ok {
-				return reader.err
+				return reader.finish()
 			}
-			err := reader.split(c, func(text []byte) error {
-				at.next(c.input)
-				if plan.Parser.JSON {
-					var isRecord bool
-					if text, isRecord = trimJSONLine(text); !isRecord {
-						return nil
-					}
-				}
-				if err := plan.Parser.parse(text, &r); err != nil {
-					return fmt.Errorf("%s: %w", at, err)
-				}
-				return f(&r)
-			})
-			reader.release(c)
-			if err != nil {
+			if err := reader.parse(c, func(text []byte) []byte { return text }, f); err != nil {
 				return err
 			}
 		case <-ctx.Done():

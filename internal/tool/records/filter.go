@@ -112,10 +112,23 @@ func (m *matcher) holds(c *condition, r *Record) bool {
 		satisfied = m.matchData(c, r.Value, r.ValueDecoding.Format != "")
 	case partHeader:
 		_ = r.EachHeader(func(name, value []byte) { // the error is reported if the record is shown
-			satisfied = satisfied || m.proceed(fieldWork) && string(name) == c.header && m.matchData(c, value, false)
+			satisfied = satisfied || m.proceed(fieldWork) && m.matchHeader(*c, name, value)
 		})
 	}
 	return satisfied != c.negated
+}
+
+// matchHeader examines a header. Names such as __dlq.errors.topic have dots, so the first steps of the path may be parts of the name.
+func (m *matcher) matchHeader(c condition, name, value []byte) bool {
+	rest, isPrefix := bytes.CutPrefix(name, []byte(c.header))
+	for isPrefix && len(rest) > 0 {
+		if len(c.path) == 0 || c.path[0].isElement || rest[0] != '.' {
+			return false
+		}
+		rest, isPrefix = bytes.CutPrefix(rest[1:], []byte(c.path[0].name))
+		c.path = c.path[1:]
+	}
+	return isPrefix && m.matchData(&c, value, false)
 }
 
 // matchData examines a key, a value or a header's value. Data that was decoded is known to be JSON.
@@ -126,7 +139,8 @@ func (m *matcher) matchData(c *condition, data []byte, decoded bool) bool {
 	if len(c.path) == 0 && !decoded {
 		return c.compare(data)
 	}
-	return (decoded || json.Valid(data)) && m.matchJSON(c, &jsonCursor{b: data}, c.path)
+	// Validation takes several times as long as the search, and most records fail the search.
+	return m.matchJSON(c, &jsonCursor{b: data}, c.path) && (decoded || json.Valid(data))
 }
 
 // matchJSON consumes one value, and reports whether any of its fields at path satisfies the condition.
@@ -226,51 +240,4 @@ func parseNumber(text []byte) *big.Float {
 		return nil
 	}
 	return number
-}
-
-// field consumes a value. It returns nil for null, the contents of a string, and the JSON of anything else.
-func (c *jsonCursor) field() []byte {
-	if c.null() {
-		return nil
-	}
-	kind := c.kind()
-	from := c.at
-	if kind != '"' {
-		c.skipValue()
-		return c.b[from:c.at]
-	}
-	text, err := c.text()
-	if err != nil { // not UTF-8
-		return c.b[from+1 : c.at-1]
-	}
-	return text
-}
-
-// memberName consumes the name of an object's member and the colon after it.
-func (c *jsonCursor) memberName() []byte {
-	name := c.field()
-	c.kind()
-	c.at++
-	return name
-}
-
-// skipValue consumes a value. It does not recurse, because the value may be deeply nested.
-func (c *jsonCursor) skipValue() {
-	for depth := 0; ; {
-		switch c.kind() {
-		case '{', '[':
-			depth++
-			c.at++
-		case '}', ']':
-			depth--
-			c.at++
-		case ',', ':':
-			c.at++
-		default:
-			c.token()
-		}
-		if depth == 0 {
-			return
-		}
-	}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/travisjeffery/jocko/internal/base/jsontext"
 )
 
 // FormatHelp describes the template syntax of NewTemplate.
@@ -150,7 +152,7 @@ func NewDelimited(keyDelimiter, delimiter string, null []byte) Formatter {
 // Transaction is neither empty nor committed. It fails if a header is malformed.
 func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	dst = append(dst, `{"topic":`...)
-	dst = appendJSONString(dst, []byte(r.topic))
+	dst = jsontext.AppendString(dst, []byte(r.topic))
 	dst = append(dst, `,"partition":`...)
 	dst = strconv.AppendInt(dst, int64(r.partition), 10)
 	dst = append(dst, `,"offset":`...)
@@ -212,36 +214,9 @@ func appendJSONField(dst []byte, name string, b []byte) []byte {
 	case b == nil:
 		return append(dst, `":null`...)
 	case utf8.Valid(b):
-		return appendJSONString(append(dst, `":`...), b)
+		return jsontext.AppendString(append(dst, `":`...), b)
 	}
 	dst = append(dst, `_base64":"`...)
 	dst = base64.StdEncoding.AppendEncode(dst, b)
 	return append(dst, '"')
-}
-
-// appendJSONString quotes UTF-8 text.
-func appendJSONString(dst, s []byte) []byte {
-	const hex = "0123456789abcdef"
-	dst = append(dst, '"')
-	from := 0
-	for i, c := range s {
-		if c >= ' ' && c != '"' && c != '\\' {
-			continue
-		}
-		dst = append(dst, s[from:i]...)
-		from = i + 1
-		switch c {
-		case '"', '\\':
-			dst = append(dst, '\\', c)
-		case '\n':
-			dst = append(dst, '\\', 'n')
-		case '\r':
-			dst = append(dst, '\\', 'r')
-		case '\t':
-			dst = append(dst, '\\', 't')
-		default:
-			dst = append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
-		}
-	}
-	return append(append(dst, s[from:]...), '"')
 }

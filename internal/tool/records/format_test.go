@@ -90,7 +90,7 @@ func TestJSONRoundTrip(t *testing.T) {
 			bytes.IndexByte(line, '\n') != len(line)-1 {
 			t.Fatalf("%q: %v", line, err)
 		}
-		p := LineParser{JSON: true, Partition: -1}
+		p := LineParser{Syntax: SyntaxRecords, Partition: -1}
 		var got kgo.Record
 		if err := p.parse(line, &got); err != nil {
 			t.Fatal(err)
@@ -169,7 +169,7 @@ func TestLineParser(t *testing.T) {
 			t.Errorf("%+v: %q is %q %q, %v", test.p, test.line, m.Key, m.Value, err)
 		}
 	}
-	p := LineParser{JSON: true}
+	p := LineParser{Syntax: SyntaxRecords}
 	for _, line := range []string{
 		"", "x", `{"value":1}`, `{"value_base64":"?"}`, `[]`,
 		`{"headers":[{"key_base64":"?"}]}`,

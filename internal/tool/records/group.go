@@ -87,7 +87,7 @@ func (c *Consumer) retryLookup(ctx context.Context, lookup func(context.Context)
 		err := lookup(attempt)
 		cancel()
 		switch {
-		case err == nil || ctx.Err() != nil || !isRetriable(err):
+		case err == nil || ctx.Err() != nil || !IsRetriable(err):
 			return err
 		case time.Since(began) > fetchRetryTimeout:
 			return fmt.Errorf("gave up after %v: %w", fetchRetryTimeout, err)
@@ -321,7 +321,7 @@ func (c *Consumer) checkOtherMembers(ctx context.Context) error {
 	if err == nil {
 		err = committed.Error()
 	}
-	if err != nil && isRetriable(err) {
+	if err != nil && IsRetriable(err) {
 		return nil // A transactional commit is pending, or the coordinator is unavailable, which the session notices.
 	}
 	if err != nil {
@@ -342,7 +342,7 @@ func (c *Consumer) tryCommit(ctx context.Context) error {
 	defer cancel()
 	err := c.commit(ctx, c.wire, slices.Collect(maps.Keys(c.positions)))
 	c.member.lastCommit = time.Now()
-	if err == nil || needsRejoin(err) || isRetriable(err) || ctx.Err() != nil {
+	if err == nil || needsRejoin(err) || IsRetriable(err) || ctx.Err() != nil {
 		return nil
 	}
 	return err

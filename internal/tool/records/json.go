@@ -1,20 +1,15 @@
 package records
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -32,6 +27,9 @@ var (
 	jsonPairFields = jsonRecordFields[6:10] // fields of a header
 )
 
+// CopyFileField is a field of the first line of a file that `jocko topic copy` has written.
+const CopyFileField = "jocko_topic_copy"
+
 // ParseRecord parses one record in the JSON format of `produce`. Its timestamp defaults to the current time. It fails
 // for invalid JSON, for an unknown, duplicate or mistyped field, and if there is neither a key nor a value.
 func ParseRecord(text []byte) (*kgo.Record, error) {
@@ -42,13 +40,32 @@ func ParseRecord(text []byte) (*kgo.Record, error) {
 	return r, nil
 }
 
+// SetFromJSON replaces the record with one that AppendJSON has written, and gives it a topic. The record may alias text. It fails like
+// ParseRecord, and if the text lacks the record's partition or offset.
+func (r *Record) SetFromJSON(topic string, text []byte) error {
+	var parsed kgo.Record
+	p := LineParser{Partition: -1, UseJSONPartition: true, now: time.UnixMilli(record.NoTimestamp)}
+	if err := p.parseJSON(text, &parsed); err != nil {
+		return err
+	}
+	if parsed.Partition < 0 || !p.isCopy {
+		return errors.New("the record lacks its partition or its offset")
+	}
+	parsed.Topic = topic
+	r.set(&parsed)
+	return nil
+}
+
 // parseJSON reads the key, value, headers and timestamp, and the partition if UseJSONPartition is set. It validates but
 // does not send topic, offset and timestamp_type, which describe where the record was consumed.
-func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
+func (p *LineParser) parseJSON(text []byte, r *kgo.Record) error {
 	*r = kgo.Record{Partition: p.Partition, Headers: p.Headers, Timestamp: p.now}
-	c, err := newJSONCursor(record)
+	c, err := newJSONCursor(text)
 	if err != nil {
 		return err
+	}
+	if isKcatRecord(*c) {
+		return p.parseKcat(c, r)
 	}
 	pair := newJSONPair()
 	err = c.object(jsonRecordFields, func(name string) error {
@@ -59,8 +76,9 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 		case "partition":
 			return p.readPartition(c, r)
 		case "offset":
-			_, isPresent, err := c.integer()
+			offset, isPresent, err := c.integer()
 			pair.key.IsConsumed, pair.value.IsConsumed = isPresent, isPresent
+			r.Offset = offset
 			return err
 		case "timestamp":
 			at, present, err := c.integer()
@@ -73,7 +91,12 @@ func (p *LineParser) parseJSON(record []byte, r *kgo.Record) error {
 		}
 		return pair.readField(c, name)
 	})
+	p.isCopy = pair.value.IsConsumed
 	switch {
+	case errors.As(err, new(unknownFieldError)) && new(jsonCursor{b: text}).seekPath(CopyFileField):
+		return errors.New("jocko topic copy has written this file: load it with `jocko topic copy --from-file`")
+	case errors.As(err, new(unknownFieldError)) && !pair.key.isPresent && !pair.value.isPresent && p.Syntax == SyntaxRecords:
+		return fmt.Errorf("%w; to send each whole object as a value, use --format jsonl or --key-field", err)
 	case err != nil:
 		return err
 	case !pair.key.isPresent && !pair.value.isPresent:
@@ -133,207 +156,4 @@ func (c *jsonCursor) header() (kgo.RecordHeader, error) {
 	key, keyErr := pair.key.resolve(nil)
 	value, valueErr := pair.value.resolve(nil)
 	return kgo.RecordHeader{Key: string(key), Value: value}, cmp.Or(keyErr, valueErr)
-}
-
-// jsonCursor reads a JSON text that is known to be valid, avoiding copies where possible.
-type jsonCursor struct {
-	b  []byte
-	at int
-}
-
-// newJSONCursor returns a cursor over b, or an error if b is not a JSON object.
-func newJSONCursor(b []byte) (*jsonCursor, error) {
-	c := &jsonCursor{b: b}
-	if !json.Valid(b) {
-		return nil, invalidJSON(b)
-	}
-	if c.kind() != '{' {
-		return nil, fmt.Errorf("want an object, not %s", c.kindName())
-	}
-	return c, nil
-}
-
-// invalidJSON returns an error that locates the syntax error in b.
-func invalidJSON(b []byte) error {
-	if len(bytes.TrimSpace(b)) == 0 {
-		return errors.New("empty line, want a JSON object")
-	}
-	if line := string(bytes.TrimSpace(b)); line == "{" || line == "[" {
-		return errors.New("the JSON spans several lines: want one object on each line, as jq -c prints it")
-	}
-	var syntax *json.SyntaxError
-	var v any
-	// Append a byte that is never valid. If the error is at that byte, b is valid but truncated.
-	err := json.Unmarshal(append(slices.Clone(b), 0), &v)
-	if errors.As(err, &syntax) && syntax.Offset <= int64(len(b)) {
-		return fmt.Errorf("invalid JSON at character %d", syntax.Offset)
-	}
-	return errors.New("invalid JSON: input is truncated")
-}
-
-// kind skips whitespace and returns the first byte of the next value, which determines its type.
-func (c *jsonCursor) kind() byte {
-	for c.b[c.at] == ' ' || c.b[c.at] == '\t' || c.b[c.at] == '\n' || c.b[c.at] == '\r' {
-		c.at++
-	}
-	return c.b[c.at]
-}
-
-func (c *jsonCursor) kindName() string {
-	switch c.kind() {
-	case '{':
-		return "an object"
-	case '[':
-		return "an array"
-	case '"':
-		return "a string"
-	case 't', 'f':
-		return "true or false"
-	case 'n':
-		return "null"
-	}
-	return "a number"
-}
-
-// null consumes the next value if it is null, and reports whether it was.
-func (c *jsonCursor) null() bool {
-	if c.kind() != 'n' {
-		return false
-	}
-	c.at += len("null")
-	return true
-}
-
-// token returns the next string or number verbatim.
-func (c *jsonCursor) token() []byte {
-	quoted := c.kind() == '"'
-	from := c.at
-	if quoted {
-		for c.at++; c.b[c.at] != '"'; c.at++ {
-			if c.b[c.at] == '\\' {
-				c.at++
-			}
-		}
-		c.at++
-		return c.b[from:c.at]
-	}
-	for c.at < len(c.b) && !bytes.ContainsRune([]byte(",]} \t\r\n"), rune(c.b[c.at])) {
-		c.at++
-	}
-	return c.b[from:c.at]
-}
-
-// verbatim returns the text of the next value, of any type.
-func (c *jsonCursor) verbatim() []byte {
-	c.kind()
-	from := c.at
-	for depth := 0; depth > 0 || c.at == from; {
-		switch c.kind() {
-		case '{', '[':
-			depth++
-			c.at++
-		case '}', ']':
-			depth--
-			c.at++
-		case ',', ':':
-			c.at++
-		default:
-			c.token()
-		}
-	}
-	return c.b[from:c.at]
-}
-
-// text reads a string. The result aliases the input unless it contains escapes.
-func (c *jsonCursor) text() ([]byte, error) {
-	if c.kind() != '"' {
-		return nil, fmt.Errorf("want a string or null, not %s", c.kindName())
-	}
-	return unquote(c.token())
-}
-
-// unquote returns the contents of a JSON string, which alias it unless it contains escapes.
-func unquote(quoted []byte) ([]byte, error) {
-	plain := quoted[1 : len(quoted)-1]
-	switch {
-	case !utf8.Valid(plain):
-		return nil, errors.New("invalid UTF-8: use the _base64 field for binary data")
-	case bytes.IndexByte(plain, '\\') < 0:
-		return plain[:len(plain):len(plain)], nil
-	}
-	var s string
-	err := json.Unmarshal(quoted, &s)
-	return []byte(s), err
-}
-
-// integer reads an integer or null. present is false for null.
-func (c *jsonCursor) integer() (n int64, present bool, err error) {
-	if c.null() {
-		return 0, false, nil
-	}
-	if k := c.kind(); k != '-' && (k < '0' || k > '9') {
-		return 0, false, fmt.Errorf("want an integer or null, not %s", c.kindName())
-	}
-	literal := c.token()
-	if n, err = strconv.ParseInt(string(literal), 10, 64); err != nil {
-		return 0, false, fmt.Errorf("%s is not a 64-bit integer", literal)
-	}
-	return n, true, nil
-}
-
-// optionalText reads a string, or null as nil.
-func (c *jsonCursor) optionalText() ([]byte, error) {
-	if c.null() {
-		return nil, nil
-	}
-	return c.text()
-}
-
-// object calls f with the name of each field, and f must read its value. Unknown and duplicate fields are errors.
-func (c *jsonCursor) object(known []string, f func(name string) error) error {
-	if c.kind() != '{' {
-		return fmt.Errorf("want an object, not %s", c.kindName())
-	}
-	var seen uint
-	return c.each('}', func() error {
-		quoted := c.token()
-		i := slices.Index(known, string(quoted[1:len(quoted)-1]))
-		if i < 0 {
-			return fmt.Errorf("unknown field %s: want %s", quoted, strings.Join(known, ", "))
-		}
-		if seen&(1<<i) != 0 {
-			return fmt.Errorf("%s: duplicate field", known[i])
-		}
-		seen |= 1 << i
-		c.kind() // the colon
-		c.at++
-		if err := f(known[i]); err != nil {
-			return fmt.Errorf("%s: %w", known[i], err)
-		}
-		return nil
-	})
-}
-
-// list calls f to read each element.
-func (c *jsonCursor) list(f func() error) error {
-	if c.kind() != '[' {
-		return fmt.Errorf("want an array, not %s", c.kindName())
-	}
-	return c.each(']', f)
-}
-
-// each iterates over the elements of an object or array.
-func (c *jsonCursor) each(end byte, f func() error) error {
-	c.at++
-	for c.kind() != end {
-		if c.kind() == ',' {
-			c.at++
-		}
-		c.kind()
-		if err := f(); err != nil {
-			return err
-		}
-	}
-	c.at++
-	return nil
 }

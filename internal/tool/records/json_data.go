@@ -1,7 +1,9 @@
 package records
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -34,13 +36,16 @@ const (
 func (d *Data) IsString() bool { return d.Form == FormJSON && d.Text[0] == '"' }
 
 // Bytes returns the bytes to send if no schema encodes the data. For data that consume has decoded, those are the original
-// bytes. It fails if such data was edited or lacks them, and for any other JSON value that is not a string.
+// bytes. It fails if such data was edited or lacks them, and for a bare number or boolean.
 func (d *Data) Bytes() ([]byte, error) {
 	switch {
 	case d.Form != FormJSON:
 		return d.Text, nil
 	case d.Decoding.Original != nil:
 		isEdited, err := d.IsEdited()
+		if isEdited && d.isPlainJSON() {
+			return compact(d.Text), nil
+		}
 		if isEdited {
 			return nil, fmt.Errorf("the %[1]s was edited after it was decoded as %[2]s, and only a schema can encode it again: "+
 				"select one with --%[1]s-schema, or replace the field %[1]s with %[1]s_base64", d.Part, d.Decoding.Format)
@@ -49,12 +54,30 @@ func (d *Data) Bytes() ([]byte, error) {
 	case d.Decoding.HasSchema:
 		return nil, fmt.Errorf("the %[1]s was decoded with a schema, and the record lacks %[1]s_original: "+
 			"encode it with --%[1]s-format schema, or consume it again", d.Part)
+	case d.isPlainJSON():
+		return compact(d.Text), nil
 	case d.Decoding.Format != "":
 		return nil, fmt.Errorf("the %[1]s was decoded as %[2]s, and the record lacks %[1]s_original: consume it again", d.Part, d.Decoding.Format)
 	case !d.IsString():
-		return nil, fmt.Errorf("want a string or null, not %s", (&jsonCursor{b: d.Text}).kindName())
+		return nil, fmt.Errorf("want a string, an object, an array or null, not %s", (&jsonCursor{b: d.Text}).kindName())
 	}
 	return unquote(d.Text)
+}
+
+// isPlainJSON reports whether the JSON text is itself the data. That holds for what consume has printed with the format json, and for
+// an object or an array that nothing has decoded.
+func (d *Data) isPlainJSON() bool {
+	if d.Decoding.Format == "" {
+		return d.Text[0] == '{' || d.Text[0] == '['
+	}
+	return d.Decoding.Format == "json" && !d.Decoding.HasSchema
+}
+
+// compact returns a copy of valid JSON without white space.
+func compact(text []byte) []byte {
+	var out bytes.Buffer
+	_ = json.Compact(&out, text) // It fails only for invalid JSON.
+	return out.Bytes()
 }
 
 // IsEdited reports whether a JSON value differs from the one that consume printed. Decoding.Original must not be nil.

@@ -39,7 +39,7 @@ func TestJSONInput(t *testing.T) {
 			}
 			line = append(spaced.Bytes(), " \r"...)
 		}
-		p := LineParser{JSON: true, Partition: -1}
+		p := LineParser{Syntax: SyntaxRecords, Partition: -1}
 		var m kgo.Record
 		if err := p.parse(line, &m); err != nil {
 			t.Fatalf("%s: %v", line, err)
@@ -69,9 +69,9 @@ func TestJSONInputErrors(t *testing.T) {
 		`{"headers":[]}`:                       "neither key nor value",
 		`{"Value":"a"}`:                        `unknown field "Value": want topic, `,
 		`{"value":"a","":1}`:                   `unknown field "": want`,
-		`{"value":1}`:                          "value: want a string or null, not a number",
-		`{"value":{}}`:                         "value: want a string or null, not an object",
-		`{"key":true}`:                         "key: want a string or null, not true or false",
+		`{"value":1}`:                          "value: want a string, an object, an array or null, not a number",
+		`{"id":7}`:                             "use --format jsonl or --key-field",
+		`{"key":true}`:                         "key: want a string, an object, an array or null, not true or false",
 		`{"key":"a","key":"b"}`:                "key: duplicate field",
 		`{"key":"a","key_base64":"Yg=="}`:      "key and key_base64 are mutually exclusive",
 		`{"value_base64":"?"}`:                 "value_base64: invalid base64",
@@ -86,7 +86,7 @@ func TestJSONInputErrors(t *testing.T) {
 		`{"value":"a","headers":[{}]}`:         "header 1: missing key",
 		`{"value":"a","headers":[{"key":"k","x":1}]}`: `header 1: unknown field "x"`,
 	} {
-		p := LineParser{JSON: true, Partition: -1}
+		p := LineParser{Syntax: SyntaxRecords, Partition: -1}
 		var m kgo.Record
 		if err := p.parse([]byte(line), &m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v; want %q", line, err, want)
@@ -99,7 +99,7 @@ func BenchmarkJSONInput(b *testing.B) {
 	line := []byte(`{"topic":"t","partition":0,"offset":7,"timestamp":1,` +
 		`"timestamp_type":"create","key":"k","value":"` + strings.Repeat("x",
 		100) + `","headers":[]}`)
-	p := LineParser{JSON: true, Partition: -1}
+	p := LineParser{Syntax: SyntaxRecords, Partition: -1}
 	var m kgo.Record
 	b.SetBytes(int64(len(line)))
 	b.ReportAllocs()

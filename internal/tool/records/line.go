@@ -18,21 +18,26 @@ type LineParser struct {
 	Null         []byte // a key or value equal to this is null; nil disables this
 	Headers      []kgo.RecordHeader
 	Partition    int32 // -1: by key, or round-robin
-	JSON         bool
+	Syntax       Syntax
+	KeyField     string // the field of an object that has the key, or ""; see jsonCursor.seekPath
 	// UseJSONPartition makes the partition field of a JSON record take precedence over Partition.
 	UseJSONPartition bool
 	// EncodeKey and EncodeValue, if not nil, convert what is not null. With JSON, their field may then be any JSON value.
 	EncodeKey, EncodeValue EncodeFunc
 
-	now time.Time // default timestamp
+	now    time.Time // default timestamp
+	isCopy bool      // the last record that was parsed comes from a topic
 }
 
 // An EncodeFunc converts a key or a value to the bytes to send, which may alias it.
 type EncodeFunc func(Data) ([]byte, error)
 
 func (p *LineParser) parse(text []byte, r *kgo.Record) (err error) {
-	if p.JSON {
+	switch {
+	case p.Syntax == SyntaxRecords:
 		return p.parseJSON(text, r)
+	case p.Syntax.IsStructured():
+		return p.parseObject(text, r)
 	}
 	if p.EncodeValue != nil { // The line is text, and not the record's own bytes.
 		text = bytes.TrimPrefix(text, byteOrderMark)
@@ -63,10 +68,21 @@ func encodeText(encode EncodeFunc, part string, text []byte) ([]byte, error) {
 // byteOrderMark is what Windows tools put at the start of each file. It begins any line of an input that joins several files.
 var byteOrderMark = []byte("\ufeff")
 
-// trimJSONLine removes a byte order mark. It returns false for a blank line, which is no record in JSON Lines.
-func trimJSONLine(text []byte) (_ []byte, isRecord bool) {
-	text = bytes.TrimPrefix(text, byteOrderMark)
-	return text, len(bytes.TrimSpace(text)) > 0
+// trimLine removes a byte order mark and the carriage return of a Windows line end, unless the input has exact bytes. It returns false
+// for a blank line, which is no record unless it stands for null.
+func (p *LineParser) trimLine(text []byte) (_ []byte, isRecord bool) {
+	if p.Syntax == SyntaxBytes {
+		return text, true
+	}
+	text = bytes.TrimSuffix(bytes.TrimPrefix(text, byteOrderMark), []byte("\r"))
+	isEmptyNull := p.Null != nil && len(p.Null) == 0 && len(p.KeyDelimiter) == 0
+	switch {
+	case len(text) == 0:
+		return text, isEmptyNull
+	case p.Syntax.IsStructured() || p.EncodeValue != nil:
+		return text, len(bytes.TrimSpace(text)) > 0
+	}
+	return text, true
 }
 
 func (p *LineParser) parseLine(text []byte, r *kgo.Record) {

@@ -9,6 +9,8 @@ import (
 	"hash/fnv"
 	"math"
 	"strconv"
+
+	"github.com/travisjeffery/jocko/internal/base/jsontext"
 )
 
 // Original is what a JSON record carries besides a decoded key or value, so that producing the record restores the bytes.
@@ -35,10 +37,10 @@ func appendOriginal(dst []byte, name string, o *Original, text []byte) []byte {
 	binary.BigEndian.PutUint64(encoded[8:], checksum.exact)
 	dst = append(hex.AppendEncode(dst, encoded[:]), '"')
 	if o.Schema != "" {
-		dst = appendJSONString(append(dst, `,"schema":`...), []byte(o.Schema))
+		dst = jsontext.AppendString(append(dst, `,"schema":`...), []byte(o.Schema))
 	}
 	if o.Message != "" {
-		dst = appendJSONString(append(dst, `,"message":`...), []byte(o.Message))
+		dst = jsontext.AppendString(append(dst, `,"message":`...), []byte(o.Message))
 	}
 	return append(dst, '}')
 }

@@ -32,7 +32,7 @@ func TestEditsOfDecodedData(t *testing.T) {
 		original := appendOriginal(nil, "value", &Original{Bytes: []byte("\xff")}, []byte(c.printed))
 		line := `{"value":` + c.given + `,"value_format":"cbor"` + string(original) + "}"
 		var r kgo.Record
-		err := (&LineParser{JSON: true}).parse([]byte(line), &r)
+		err := (&LineParser{Syntax: SyntaxRecords}).parse([]byte(line), &r)
 		switch {
 		case c.want == restored && (err != nil || string(r.Value) != "\xff"):
 			t.Errorf("%s as %s: got %q, %v, want the original bytes", c.printed, c.given, r.Value, err)

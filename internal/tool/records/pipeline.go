@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/tool/csvjson"
 )
 
 // Plan configures how input is split into records and how they are sent.
@@ -18,6 +20,13 @@ type Plan struct {
 	Delimiter []byte
 	Raw       int  // if not 0, split the input every Raw bytes instead
 	Whole     bool // treat each input as one record instead
+	CSV       csvjson.Options
+	Skip      int64 // the number of records at the start that an earlier run has sent
+	// Partitioner places the records that have a key. If it is empty, a compacted topic keeps the one that has placed its keys, and any
+	// other topic gets Murmur2.
+	Partitioner Partitioner
+	// AllowsExpired permits copied records that the topic's retention would delete at once.
+	AllowsExpired bool
 
 	Acks       int16 // -1 (all), 0 or 1
 	Idempotent bool  // requires Acks -1
@@ -30,6 +39,8 @@ type Plan struct {
 
 	// OnTopicCreated, if not nil, is called if the cluster has auto-created the topic.
 	OnTopicCreated func(TopicShape)
+	// OnNote and OnWarning, if not nil, receive what was assumed about the input or the topic, and what may be a mistake.
+	OnNote, OnWarning func(text string)
 }
 
 // ParseCodec returns the codec for a name, and fails if that is not none, gzip, snappy, lz4 or zstd. Level 0 selects
@@ -56,6 +67,9 @@ type Pipeline struct {
 	Plan  *Plan
 	Sent  atomic.Int64 // records acknowledged (written, with acks 0)
 	Bytes atomic.Int64 // key and value bytes of those records
+	// Written has the first and the last offset that those records have in each partition. It is complete when Run has returned, and
+	// is empty with acks 0.
+	Written map[int32]*OffsetRange
 
 	producer *producer
 }
@@ -68,15 +82,31 @@ func OpenPipeline(ctx context.Context, connect Connect, plan *Plan) (*Pipeline, 
 	if err != nil {
 		return nil, err
 	}
-	p := &Pipeline{Plan: plan}
+	p := &Pipeline{Plan: plan, Written: map[int32]*OffsetRange{}}
 	p.producer, err = openProducer(ctx, connect, plan, t, func(r *kgo.Record) {
 		p.Sent.Add(1)
 		p.Bytes.Add(int64(len(r.Key) + len(r.Value)))
+		p.noteOffset(r)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return p, nil
+}
+
+// noteOffset is not called concurrently, because kgo calls one promise at a time.
+func (p *Pipeline) noteOffset(r *kgo.Record) {
+	if written := p.Written[r.Partition]; written != nil {
+		written.To = r.Offset + 1
+	} else if p.Plan.Acks != 0 {
+		p.Written[r.Partition] = &OffsetRange{r.Offset, r.Offset + 1}
+	}
+}
+
+// Resume returns the value of Plan.Skip with which a later run continues after Run has failed. That run loses no record. It sends up to
+// repeated records again, because they followed one that has failed, or were not acknowledged.
+func (p *Pipeline) Resume() (skip, repeated int64) {
+	return p.Plan.Skip + p.producer.confirmed, p.producer.count - p.producer.confirmed
 }
 
 // Close closes the pipeline's connections.
@@ -96,23 +126,22 @@ func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader, names []string) 
 func (p *Pipeline) addInputs(ctx context.Context, inputs []io.Reader, names []string) error {
 	ctx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
-	reader := p.Plan.newReader(p.producer.target.maxBytes)
-	go reader.run(ctx, inputs)
+	reader := p.Plan.startReading(ctx, &p.producer.target, inputs, names)
 	linger := time.NewTimer(p.Plan.Linger)
 	defer linger.Stop()
-	at := inputPosition{names: names}
 	var roundStart time.Time
+	sending := context.WithoutCancel(ctx) // A chunk that was read is sent even after an interrupt.
+	add := func(r *kgo.Record) error { return p.producer.add(sending, r) }
 	for {
 		select {
 		case c, ok := <-reader.chunks:
 			if !ok {
-				return reader.err
+				return reader.finish()
 			}
 			if len(p.producer.round) == 0 {
 				roundStart = time.Now()
 			}
-			// A chunk that was read is sent even after an interrupt.
-			if err := p.addChunk(context.WithoutCancel(ctx), reader, c, &at); err != nil {
+			if err := reader.parse(c, p.producer.retain, add); err != nil {
 				return err
 			}
 			if time.Since(roundStart) > max(p.Plan.Linger, maxRoundAge) {
@@ -129,58 +158,4 @@ func (p *Pipeline) addInputs(ctx context.Context, inputs []io.Reader, names []st
 			return ctx.Err()
 		}
 	}
-}
-
-func (p *Pipeline) addChunk(ctx context.Context, reader *chunkReader, c chunk, at *inputPosition) error {
-	defer reader.release(c)
-	p.Plan.Parser.now = time.Now()
-	var r kgo.Record
-	return reader.split(c, func(text []byte) error {
-		at.next(c.input)
-		if p.Plan.Parser.JSON {
-			var isRecord bool
-			if text, isRecord = trimJSONLine(text); !isRecord {
-				return nil
-			}
-		}
-		if err := p.Plan.Parser.parse(p.producer.retain(text), &r); err != nil {
-			return fmt.Errorf("%s: %w", at, err)
-		}
-		return p.producer.add(ctx, &r)
-	})
-}
-
-// inputPosition locates a record in the inputs.
-type inputPosition struct {
-	names []string // of the inputs
-	input int
-	line  int64 // 1-based; 0 before the first record
-}
-
-func (p *inputPosition) next(input int) {
-	if input != p.input {
-		p.input = input
-		p.line = 0
-	}
-	p.line++
-}
-
-func (p inputPosition) String() string {
-	return fmt.Sprintf("%s, line %d", p.names[p.input], p.line)
-}
-
-// newReader returns a reader that splits inputs for a topic whose batches have at most maxBytes.
-func (p *Plan) newReader(maxBytes int) *chunkReader {
-	if p.Parser.JSON || p.Parser.EncodeKey != nil || p.Parser.EncodeValue != nil {
-		maxBytes *= 8 // An escape takes up to six bytes, and a decoded record also has its original bytes in base64.
-	}
-	switch {
-	case p.Raw > 0:
-		return newChunkReader(nil, p.Raw)
-	case p.Whole:
-		return newWholeReader(maxBytes)
-	case p.Parser.JSON:
-		return newChunkReader([]byte("\n"), maxBytes)
-	}
-	return newChunkReader(p.Delimiter, maxBytes)
 }

@@ -118,6 +118,13 @@ func (l *offsetLister) resolveEnd(ctx context.Context, e End,
 
 // startPositions resolves the consumer's start and end to a position for each partition of a topic.
 func (c *Consumer) startPositions(ctx context.Context, topic *topicRef, l offsetLister) ([]*position, error) {
+	if c.opt.Ranges != nil {
+		var positions []*position
+		for id, r := range c.opt.Ranges {
+			positions = append(positions, &position{topic: topic, partition: id, offset: r.From, end: r.To})
+		}
+		return positions, nil
+	}
 	start := c.opt.Start
 	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
 	var b logBounds
@@ -145,4 +152,33 @@ func (c *Consumer) startPositions(ctx context.Context, topic *topicRef, l offset
 		positions[i] = p
 	}
 	return positions, nil
+}
+
+// Selected is the part of a topic that a consumer with an end would read now.
+type Selected struct {
+	Ranges           map[int32]OffsetRange
+	LogStarts        map[int32]int64
+	OpenTransactions []OpenTransaction
+}
+
+// SelectRanges resolves the start and the end of options that name one topic. It fails like OpenConsumer.
+func SelectRanges(ctx context.Context, adm client.Client, o ConsumeOptions) (Selected, error) {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	topics, err := o.Topics.find(ctx, adm, o.Partitions)
+	if err != nil {
+		return Selected{}, err
+	}
+	c := &Consumer{opt: o, lookup: adm.Wire}
+	lister := c.newLister(topics[0].name, topics[0].partitions)
+	positions, err := c.startPositions(ctx, &topics[0].topicRef, lister)
+	if err != nil {
+		return Selected{}, err
+	}
+	selected := Selected{Ranges: map[int32]OffsetRange{}, OpenTransactions: c.openTransactions}
+	for _, p := range positions {
+		selected.Ranges[p.partition] = OffsetRange{p.offset, p.end}
+	}
+	selected.LogStarts, err = lister.at(ctx, client.AtEarliest)
+	return selected, err
 }

@@ -75,7 +75,7 @@ func (pr *prober) checkFailure(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case !isRetriable(err):
+	case !IsRetriable(err):
 		return err
 	case pr.failingSince.IsZero():
 		pr.failingSince = time.Now()

@@ -60,8 +60,8 @@ type producer struct {
 	retries  retryMonitor
 	onResult func(*kgo.Record, error) // the promise of every record
 
-	fullBatch  int                  // bytes
-	byKey      kgo.TopicPartitioner // Kafka's default: murmur2 of the key
+	fullBatch  int // bytes
+	byKey      func(key []byte) int32
 	roundRobin roundRobinPartitioner
 	batchBytes []int // estimated size of each partition's last batch
 
@@ -73,7 +73,8 @@ type producer struct {
 	round      []kgo.Record // never reallocated, because kgo writes to the records
 	roundBytes int
 	roundInput []byte // the input that the round's records alias
-	count      int64  // records added so far
+	count      int64  // records passed to kgo so far
+	confirmed  int64  // the value of count when all of them were last known to be written
 
 	mu      sync.Mutex
 	failure error // of the first record that failed
@@ -86,7 +87,7 @@ func openProducer(ctx context.Context, connect Connect, plan *Plan, t target,
 ) (p *producer, err error) {
 	p = &producer{
 		connect: connect, plan: plan, target: t, fullBatch: min(targetBatchBytes, t.maxBytes),
-		byKey:      kgo.StickyKeyPartitioner(nil).ForTopic(plan.Topic),
+		byKey:      t.partitioner.NewFunc(t.partitions),
 		roundRobin: newRoundRobinPartitioner(rand.IntN(t.partitions)), batchBytes: make([]int, t.partitions),
 		round: make([]kgo.Record, 0, roundMaxRecords), roundInput: []byte{},
 	}
@@ -151,7 +152,7 @@ func awaitProducerID(ctx context.Context, wire *kgo.Client, timeout time.Duratio
 	defer cancel()
 	for {
 		_, _, err := wire.ProducerID(ctx)
-		if err == nil || ctx.Err() != nil || !isRetriable(err) {
+		if err == nil || ctx.Err() != nil || !IsRetriable(err) {
 			return err
 		}
 		timing.Sleep(ctx, retryBackoff)
@@ -175,11 +176,7 @@ func (p *producer) retain(input []byte) []byte {
 // add adds a record to the round, and flushes the round if it is full. A negative partition is chosen by key, or
 // round-robin. The record's data must stay valid until the end of the round.
 func (p *producer) add(ctx context.Context, r *kgo.Record) error {
-	p.count++
 	size := encodedSize(r)
-	if err := p.target.check(r, size, p.count); err != nil {
-		return err
-	}
 	if r.Partition < 0 {
 		r.Partition = int32(p.choosePartition(r, size))
 	}
@@ -193,6 +190,7 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 	}
 	p.round = append(p.round, *r)
 	p.roundBytes += size
+	p.count++
 	p.wire.Produce(ctx, &p.round[len(p.round)-1], p.onResult)
 	if len(p.round) == roundMaxRecords || max(p.roundBytes, len(p.roundInput)) >= roundMaxBytes {
 		return p.flush()
@@ -231,7 +229,7 @@ func encodedSize(r *kgo.Record) int {
 
 func (p *producer) choosePartition(r *kgo.Record, size int) int {
 	if r.Key != nil {
-		return p.byKey.Partition(r, p.target.partitions)
+		return int(p.byKey(r.Key))
 	}
 	current := p.roundRobin.current
 	if p.batchBytes[current] > 0 && p.batchBytes[current]+size > p.fullBatch {
@@ -258,6 +256,7 @@ func (p *producer) sendAlone(ctx context.Context, r kgo.Record) (err error) {
 			return err
 		}
 	}
+	p.count++
 	p.oversize.Produce(ctx, &r, p.onResult)
 	return p.awaitResults(p.oversize)
 }
@@ -290,7 +289,11 @@ func (p *producer) awaitResults(wire *kgo.Client) error {
 		flushErr := wire.Flush(ctx)
 		cancel()
 		if flushErr == nil {
-			return p.firstFailure()
+			err := p.firstFailure()
+			if err == nil {
+				p.confirmed = p.count
+			}
+			return err
 		}
 		if cause := p.retries.causeAfter(p.plan.Deadline); cause != nil {
 			p.mu.Lock()

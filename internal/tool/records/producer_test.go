@@ -323,7 +323,7 @@ func TestProduceRoundTrip(t *testing.T) {
 				input, _ = AppendJSON(input, newConsumed(r))
 			}
 			plan := newPlan()
-			plan.Parser.JSON = true
+			plan.Parser.Syntax, plan.AllowsExpired = SyntaxRecords, true
 			plan.Codec, _ = ParseCodec(codec, 0)
 			if _, err := runPipeline(t, connect, plan, string(input)); err != nil {
 				t.Fatal(err)
@@ -365,7 +365,7 @@ func TestProduceAtSizeLimit(t *testing.T) {
 				plan.Topic = "limited"
 				plan.Codec, _ = ParseCodec(codec, 0)
 				acked, err := runPipeline(t, connect, plan, strings.Join(lines, "\n"))
-				want := fmt.Sprintf("record %d is %d bytes, above the limit of %d", len(lines)-1, limit+1, limit)
+				want := fmt.Sprintf("test, line %d: record %[1]d is %d bytes, above the limit of %d", len(lines)-1, limit+1, limit)
 				if acked != len(lines)-2 || !errors.Is(err, kerr.MessageTooLarge) || !strings.HasPrefix(err.Error(), want) {
 					t.Errorf("%s: %d of %d acknowledged, %v", codec, acked, len(lines), err)
 				}
@@ -377,7 +377,7 @@ func TestProduceAtSizeLimit(t *testing.T) {
 func TestProduceRejectsOverflowingTimestamp(t *testing.T) {
 	_, connect := startBroker(t, 1)
 	plan := newPlan()
-	plan.Parser.JSON = true
+	plan.Parser.Syntax = SyntaxRecords
 	_, err := runPipeline(t, connect, plan, `{"value":"a","timestamp":1700000000000000}`)
 	if err == nil || !strings.Contains(err.Error(), "record 1 has timestamp 1700000000000000") {
 		t.Errorf("got %v", err)

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"encoding/json"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -15,6 +16,14 @@ func ContainsText(data, text []byte) bool {
 		return true
 	}
 	return bytes.IndexByte(data, '\\') >= 0 && bytes.Contains(bytes.ToLower(unescapeJSON(data)), text)
+}
+
+// EqualsJSON reports whether a valid JSON value is a string with the given text, or is the value that the text spells in JSON.
+func EqualsJSON(value []byte, text string) bool {
+	if string((&jsonCursor{b: value}).field()) == text {
+		return true
+	}
+	return json.Valid([]byte(text)) && checksumJSON(value) == checksumJSON([]byte(text))
 }
 
 // unescapeJSON returns a copy of data with each of JSON's escapes replaced. It keeps any other backslash.

@@ -1,11 +1,11 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,15 +25,16 @@ const (
 
 // target describes the topic to produce to.
 type target struct {
-	partitions int
-	offline    []int32 // the partitions without a leader at the start, which records without a key avoid
-	maxBytes   int     // maximum batch size
+	partitions  int
+	offline     []int32 // the partitions without a leader at the start, which records without a key avoid
+	maxBytes    int     // maximum batch size
+	retention   Retention
+	partitioner Partitioner
 }
 
-// check returns an error if the topic would reject the record, which is number count of the input and has the given
-// encodedSize.
-func (t target) check(r *kgo.Record, size int, count int64) error {
-	if batchSize := record.HeaderSize + size; batchSize > t.maxBytes {
+// check returns an error if the topic would reject the record, which is number count of the input.
+func (t *target) check(r *kgo.Record, count int64) error {
+	if batchSize := record.HeaderSize + encodedSize(r); batchSize > t.maxBytes {
 		return fmt.Errorf("record %d is %d bytes, above the limit of %d: %w", count, batchSize, t.maxBytes, kerr.MessageTooLarge)
 	}
 	if millis := r.Timestamp.UnixMilli(); millis > maxTimestamp || millis < -maxTimestamp {
@@ -69,17 +70,32 @@ type TopicShape struct{ Partitions, Replicas int }
 
 // newTarget returns the target for the plan's topic. It fails if the plan's partition is not among its partitions.
 func newTarget(ctx context.Context, wire *kgo.Client, plan *Plan, partitions int) (target, error) {
-	t := target{partitions: partitions, maxBytes: min(plan.BatchBytes, maxRequestedBatchBytes)}
+	t := target{partitions: partitions, partitioner: cmp.Or(plan.Partitioner, Murmur2)}
 	switch {
 	case t.partitions == 0:
 		return t, fmt.Errorf("topic %s has no partitions", plan.Topic)
 	case int(plan.Parser.Partition) >= t.partitions:
 		return t, fmt.Errorf("topic %s has %s; partition %d does not exist", plan.Topic,
 			client.Plural(int64(t.partitions), "partition"), plan.Parser.Partition)
-	case t.maxBytes == 0:
-		t.maxBytes = maxMessageBytes(ctx, client.Wrap(wire), plan.Topic)
+	}
+	configs, _ := ReadTopicConfigs(ctx, client.Wrap(wire), plan.Topic) // A producer may lack DESCRIBE_CONFIGS.
+	t.maxBytes = cmp.Or(min(plan.BatchBytes, maxRequestedBatchBytes), configs.MaxBatchBytes())
+	t.retention = configs.Retention()
+	if plan.Partitioner == "" && plan.Parser.Partition < 0 && t.retention.IsCompacted {
+		t.followPartitioner(ctx, client.Wrap(wire), plan)
 	}
 	return t, nil
+}
+
+// followPartitioner adopts the partitioner of a compacted topic's keys. With another one, a record would not replace its key's value.
+func (t *target) followPartitioner(ctx context.Context, adm client.Client, plan *Plan) {
+	evidence, _ := SampleKeys(ctx, adm, plan.Topic, t.partitions) // A producer may lack READ.
+	if fitting := evidence.ListFitting(); len(fitting) > 0 && fitting[0] != t.partitioner {
+		t.partitioner = fitting[0]
+		if plan.OnNote != nil {
+			plan.OnNote(fmt.Sprintf("keys are placed with the partitioner %s, as those in the compacted topic %s were", t.partitioner, plan.Topic))
+		}
+	}
 }
 
 // autoCreateTimeout is how long to wait for the cluster to auto-create an unknown topic.
@@ -121,7 +137,7 @@ func awaitTopic(ctx context.Context, wire *kgo.Client, topic string, partition i
 		}
 		last = err
 		missing := errors.Is(err, kerr.UnknownTopicOrPartition) && time.Since(began) > autoCreateTimeout
-		if missing || !isRetriable(err) {
+		if missing || !IsRetriable(err) {
 			return nil, err
 		}
 		select {
@@ -153,25 +169,9 @@ func listOffline(t *kmsg.MetadataResponseTopic) (offline []int32) {
 	return offline
 }
 
-// maxMessageBytes returns the topic's maximum batch size, or the default if it cannot be described, for example
-// without authorization.
-func maxMessageBytes(ctx context.Context, adm client.Client, topic string) int {
-	const key = "max.message.bytes"
-	resources := []client.ConfigResource{{Kind: kmsg.ConfigResourceTypeTopic, Name: topic}}
-	found, err := client.DescribeConfigs(ctx, adm, resources, []string{key}, false)
-	if err == nil {
-		for _, e := range found[0].Configs {
-			if n, err := strconv.Atoi(e.ValueText()); e.Key == key && err == nil && n > 0 {
-				return min(n, maxBatchBytes)
-			}
-		}
-	}
-	return defaultMaxMessage
-}
-
-// isRetriable reports whether a failed request may succeed later. An error without a Kafka error code is treated as a
+// IsRetriable reports whether a failed request may succeed later. An error without a Kafka error code is treated as a
 // connection failure.
-func isRetriable(err error) bool {
+func IsRetriable(err error) bool {
 	var code *kerr.Error
 	if errors.As(err, &code) {
 		return code.Retriable

@@ -66,7 +66,7 @@ func (tr *timestampReader) read(topic *topicRef, r *kgo.Record) (int64, error) {
 func (tr *timestampReader) fetchWithRetries(ctx context.Context, p *position) (batches, error) {
 	for {
 		fetched, err := tr.fetcher.peek(ctx, []*position{p})
-		if err == nil || !isRetriable(err) {
+		if err == nil || !IsRetriable(err) {
 			return fetched[p], err
 		}
 		select {

@@ -39,9 +39,15 @@ type Config struct {
 // registry, the error is client.ErrNoRegistry.
 type Client struct {
 	api    *sr.Client
-	loader *sr.Client // like api, but its responses have at most maxSchemaBytes
+	loader schemaLoader // like api, but its responses have at most maxSchemaBytes
 	// cluster predicts authorization in dry runs. It is nil for an external registry, whose rules are unknown.
 	cluster *client.Client
+}
+
+// schemaLoader is the part of an sr.Client that a Decoder needs.
+type schemaLoader interface {
+	SchemaByID(ctx context.Context, id int) (sr.Schema, error)
+	SchemaByVersion(ctx context.Context, subject string, version int) (sr.SubjectSchema, error)
 }
 
 // NewClient returns a client of an external registry, or an error if the URL is invalid. It does no I/O.

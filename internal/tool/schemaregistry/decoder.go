@@ -160,10 +160,10 @@ func escapedSize[T string | []byte](text T) int {
 }
 
 // decodeJSON is the decodeFunc of JSON Schema. Its result is never larger than the payload.
-func decodeJSON(payload []byte, _ int) ([]byte, error) { return compactJSON(payload) }
+func decodeJSON(payload []byte, _ int) ([]byte, error) { return CompactJSON(payload) }
 
-// compactJSON validates JSON text and removes its whitespace. Numbers keep their digits.
-func compactJSON(text []byte) ([]byte, error) {
+// CompactJSON validates JSON text and removes its whitespace. Numbers keep their digits. It fails for invalid JSON or UTF-8.
+func CompactJSON(text []byte) ([]byte, error) {
 	if !utf8.Valid(text) {
 		return nil, errors.New("text is not UTF-8")
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/travisjeffery/jocko/internal/registry/schema"
+	"github.com/travisjeffery/jocko/internal/tool/csvjson"
 )
 
 // Selector names the schema with which to encode.
@@ -32,6 +33,8 @@ type Encoder struct {
 	ID int // of the schema
 	// Messages holds the names of a Protobuf schema's top-level messages, in the order of their definitions.
 	Messages []string
+	// Columns has the types of the top-level fields, for reading CSV.
+	Columns map[string]csvjson.Type
 
 	header []byte
 	// appendPayload appends the encoding of compact JSON.
@@ -71,7 +74,7 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 	case schema.Avro:
 		a := newAvroEncoder(parsed.Avro())
 		a.rejectsAmbiguity = s.RejectsAmbiguity
-		e.appendPayload = a.appendPayload
+		e.appendPayload, e.Columns = a.appendPayload, a.listColumns()
 		e.sample = func(s *sampler) string { return s.sampleAvro(parsed.Avro(), parsed.Avro().Root) }
 	case schema.Protobuf:
 		p := protobufEncoder{schema: parsed.Protobuf()}
@@ -81,9 +84,10 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 		for i := range p.schema.File.Messages().Len() {
 			e.Messages = append(e.Messages, string(p.schema.File.Messages().Get(i).FullName()))
 		}
-		e.appendPayload = p.appendPayload
+		e.appendPayload, e.Columns = p.appendPayload, p.listColumns()
 		e.sample = func(s *sampler) string { return s.sampleMessage(p.message) }
 	default:
+		e.Columns = listJSONColumns(v.Text)
 		e.appendPayload = func(dst, text []byte) ([]byte, error) {
 			return append(dst, text...), parsed.ValidateJSON(text)
 		}
@@ -96,7 +100,7 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 // Encode converts one JSON value, in the form that a Decoder returns, to a key or a value that the caller owns. It fails if
 // the JSON is invalid or does not match the schema, and the error then names the field.
 func (e *Encoder) Encode(text []byte) ([]byte, error) {
-	compact, err := compactJSON(text)
+	compact, err := CompactJSON(text)
 	if err != nil {
 		return nil, fmt.Errorf("invalid JSON: %w", err)
 	}

@@ -56,7 +56,7 @@ func (s protobufSchema) decode(payload []byte, maxBytes int) (text []byte, err e
 	if err != nil {
 		return nil, err
 	}
-	return compactJSON(text) // protojson varies its whitespace on purpose.
+	return CompactJSON(text) // protojson varies its whitespace on purpose.
 }
 
 // protobufChecker scans a payload before the library decodes it. The library does not limit its memory, restarts its

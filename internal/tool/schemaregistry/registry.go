@@ -44,7 +44,7 @@ func (c *Client) loadSchema(ctx context.Context, id int) (*compiledSchema, error
 		return nil, describeRequestError(err)
 	case root.Type == sr.TypeJSON:
 		// JSON describes itself. It is not validated against the schema, so references are not needed.
-		text, err := compactJSON([]byte(root.Schema))
+		text, err := CompactJSON([]byte(root.Schema))
 		if err != nil {
 			text = []byte(root.Schema)
 		}

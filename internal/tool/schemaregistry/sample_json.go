@@ -148,7 +148,7 @@ func (s *sampler) sampleShape(sources []schema.Source, shape *jsonShape) string 
 	types := shape.listTypes()
 	switch {
 	case given != "":
-		compact, _ := compactJSON([]byte(given)) // empty on error
+		compact, _ := CompactJSON([]byte(given)) // empty on error
 		return string(compact)
 	case slices.Contains(types, "object") || types == nil && len(shape.names)+len(shape.required) > 0:
 		return s.sampleObject(sources, shape)

@@ -163,21 +163,30 @@ func newVersion(s sr.SubjectSchema) Version {
 
 // convert returns a definition as the API takes it, with a number for each reference to the latest version.
 func (c *Client) convert(ctx context.Context, d Definition) (sr.Schema, error) {
-	s := sr.Schema{Schema: d.Text}
-	if err := s.Type.UnmarshalText([]byte(d.Type)); err != nil {
+	s, err := d.toAPI()
+	if err != nil {
 		return s, err
 	}
-	for _, ref := range d.References {
+	for i, ref := range s.References {
 		if ref.Version == Latest {
 			found, err := c.Get(ctx, ref.Subject, Latest)
 			if err != nil {
 				return s, fmt.Errorf("reference %s: %w", ref.Name, err)
 			}
-			ref.Version = found.Version
+			s.References[i].Version = found.Version
 		}
-		s.References = append(s.References, sr.SchemaReference(ref))
 	}
 	return s, nil
+}
+
+// toAPI fails for an unknown type.
+func (d Definition) toAPI() (sr.Schema, error) {
+	s := sr.Schema{Schema: d.Text}
+	for _, ref := range d.References {
+		s.References = append(s.References, sr.SchemaReference(ref))
+	}
+	err := s.Type.UnmarshalText([]byte(d.Type))
+	return s, err
 }
 
 // apiVersion returns a version as package sr takes it.

@@ -23,6 +23,7 @@ type Format string
 const (
 	Auto        Format = "auto"    // like Schema, and otherwise guesses among the formats below
 	Schema      Format = "schema"  // Confluent's wire format, if there is a registry
+	JSON        Format = "json"    // like Schema, and otherwise JSON text
 	Integer     Format = "integer" // as written by Kafka's ShortSerializer, IntegerSerializer and LongSerializer
 	MessagePack Format = "msgpack"
 	CBOR        Format = "cbor" // RFC 8949
@@ -30,12 +31,12 @@ const (
 )
 
 // FormatNames lists the formats for help texts and errors.
-const FormatNames = "auto, schema, integer, msgpack, cbor or none"
+const FormatNames = "auto, schema, json, integer, msgpack, cbor or none"
 
 // ParseFormat returns the format with the given name. It fails for a name that is not in FormatNames.
 func ParseFormat(name string) (Format, error) {
 	format := Format(name)
-	if !slices.Contains([]Format{Auto, Schema, Integer, MessagePack, CBOR, None}, format) {
+	if !slices.Contains([]Format{Auto, Schema, JSON, Integer, MessagePack, CBOR, None}, format) {
 		return "", fmt.Errorf("unknown format %q: want %s", name, FormatNames)
 	}
 	return format, nil
@@ -73,8 +74,11 @@ func (d Deserializer) MayDecode(r *records.Record) bool {
 }
 
 func (d Deserializer) mayDecodeData(format Format, data []byte) bool {
-	if format == Schema {
+	switch format {
+	case Schema:
 		return d.Registry != nil && schemaregistry.HasHeader(data)
+	case Auto:
+		return len(data) > 0 && (schemaregistry.HasHeader(data) || guessFormat(data) != None)
 	}
 	return format != None
 }
@@ -84,7 +88,7 @@ func (d Deserializer) decodeData(ctx context.Context, format Format, data []byte
 	switch {
 	case len(data) == 0, format == None:
 		return data, records.Decoding{}
-	case format == Schema:
+	case format == Schema, format == JSON && schemaregistry.HasHeader(data):
 		return d.decodeWithSchema(ctx, data)
 	case format == Auto:
 		return d.decodeAny(ctx, data)
@@ -128,7 +132,7 @@ func (d Deserializer) decodeWithSchema(ctx context.Context, data []byte) ([]byte
 	return data, records.Decoding{Err: err}
 }
 
-// decodeWithoutSchema decodes Integer, MessagePack or CBOR.
+// decodeWithoutSchema decodes JSON, Integer, MessagePack or CBOR.
 func (d Deserializer) decodeWithoutSchema(ctx context.Context, format Format, data []byte) ([]byte, records.Decoding) {
 	if err := ctx.Err(); err != nil {
 		return data, records.Decoding{Err: err}
@@ -137,6 +141,10 @@ func (d Deserializer) decodeWithoutSchema(ctx context.Context, format Format, da
 	var err error
 	name := string(format)
 	switch format {
+	case JSON:
+		if text, err = schemaregistry.CompactJSON(data); err != nil {
+			err = fmt.Errorf("invalid JSON: %w", err)
+		}
 	case Integer:
 		name = "int" + strconv.Itoa(8*len(data))
 		text, err = decodeInteger(data)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/travisjeffery/jocko/internal/tool/csvjson"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -73,6 +74,9 @@ func (s *Serializer) Load(ctx context.Context) (hasSchema bool, err error) {
 	_, err = s.findEncoder(ctx, s.selector)
 	return err == nil, err
 }
+
+// Columns returns the types of the fields of the schema. Load must have reported that there is one.
+func (s *Serializer) Columns() map[string]csvjson.Type { return s.encoders[s.selector].Columns }
 
 func (s *Serializer) findEncoder(ctx context.Context, selector schemaregistry.Selector) (*schemaregistry.Encoder, error) {
 	if encoder := s.encoders[selector]; encoder != nil {

@@ -21,7 +21,8 @@ test("formats, filters and downloads", async (t) => {
   await tab.seeRows("Records", [1], [["1"], ["2"]]);
   await tab.fill({ "Key format": "Integer" });
   await tab.seeRows("Records", [3], [["int321094861636"], ["null"]]);
-  await tab.see("No command does the same");
+  await tab.see("--filter");
+  await tab.runCommands();
   assert.deepEqual(parseLines(await tab.download("Download")).map((r) => [r.offset, r.key]), [[1, 1094861636], [2, null]]);
   await tab.scope.getByText("Filter syntax").click();
   await tab.check("records-filter");

@@ -52,28 +52,22 @@ export function formatFlags(formats: Formats): CommandLine["flags"] {
   return { "key-format": formats.key_format, "value-format": formats.value_format };
 }
 
-/** Shows the command that reads the same records, if there is one. */
+/** Shows the command that reads the same records. */
 export function SelectionCommand({ topic, selection }: { topic: string; selection: Selection }) {
-  if (selection.search || selection.filter)
-    return (
-      <p class="muted">
-        No command does the same, because <code>jocko consume</code> can neither search nor filter. Download saves the
-        matching records.
-      </p>
-    );
+  const isMatching = selection.search !== "" || selection.filter !== "";
   return (
     <>
-      {selection.from === "" && selection.partition === "" && (
+      {selection.from === "" && selection.partition === "" && !isMatching && (
         <p class="muted">This command prints the newest 50 offsets of each partition:</p>
       )}
-      <Command {...toCommand(topic, selection)} />
+      <Command {...toCommand(topic, selection, isMatching)} />
     </>
   );
 }
 
-function toCommand(topic: string, s: Selection): CommandLine {
+function toCommand(topic: string, s: Selection, isMatching: boolean): CommandLine {
   const { at } = toStart(s);
-  const offset = { "": "-50", live: "end", offset: at, time: at }[s.from];
+  const offset = { "": isMatching ? undefined : "-50", live: "end", offset: at, time: at }[s.from];
   const exit = s.from !== "live";
   return {
     name: "consume",
@@ -81,6 +75,8 @@ function toCommand(topic: string, s: Selection): CommandLine {
     flags: {
       offset,
       partition: s.partition,
+      search: s.search,
+      filter: s.filter,
       committed: isCommitted(s),
       uncommitted: !isCommitted(s),
       exit,

@@ -1,0 +1,136 @@
+package copier
+
+import (
+	"context"
+	"maps"
+
+	"github.com/travisjeffery/jocko/internal/protocol/record"
+	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/records"
+)
+
+// run writes the records. One goroutine reads and fills rounds, and another sends them.
+func (c *topicCopy) run(ctx context.Context) (err error) {
+	// An interrupt lets the current round finish, so that the next run has nothing to find out.
+	s := newSender(context.WithoutCancel(ctx), c)
+	f := newFiller(ctx, c, s)
+	if c.missing == nil && !c.IsDryRun {
+		// Two runs that begin together both claim the copy here, and the earlier one notices that before it writes.
+		c.state.TargetID = c.writer.topic.ID.String()
+		if err := s.claim(); err != nil {
+			return err
+		}
+	}
+	defer func() { err = s.finish(err) }()
+	c.counts.Earlier.Store(c.state.Records)
+	if c.state.Round != nil {
+		if err := c.completeRound(ctx, f, s); err != nil {
+			return err
+		}
+	}
+	ranges := c.chooseRanges()
+	c.counts.Selected.Store(countOffsets(ranges))
+	f.begin(c.state.Positions, c.partitions)
+	s.start()
+	if err := c.source.Read(ctx, ranges, f); err != nil {
+		return err
+	}
+	if err := f.endRound(); err != nil {
+		return err
+	}
+	f.report()
+	return nil
+}
+
+// chooseRanges returns what this run reads, and moves the positions to the start of that.
+func (c *topicCopy) chooseRanges() map[int32]records.OffsetRange {
+	selected, saved := c.source.Select(), c.state.Positions
+	positions := make([]int64, max(c.source.Describe().Partitions, len(saved)))
+	copy(positions, saved)
+	ranges := maps.Clone(selected.Ranges)
+	var deleted int64
+	for partition, r := range ranges {
+		switch {
+		case int(partition) >= len(saved):
+		case c.state.IsComplete:
+			r.From = max(r.From, saved[partition])
+		default: // The start may be a time such as 2h, which has moved since.
+			r.From = max(saved[partition], selected.LogStarts[partition])
+			deleted += r.From - saved[partition]
+		}
+		ranges[partition], positions[partition] = r, r.From
+	}
+	if deleted > 0 {
+		c.warn("the source has deleted %s that the interrupted run had not copied yet", client.Plural(deleted, "offset"))
+	}
+	if c.state.IsComplete {
+		c.state.Bytes = 0
+	}
+	c.state.Positions, c.state.IsComplete = positions, false
+	return ranges
+}
+
+// prepareTarget creates the topic and its subjects, unless it has done so. The run calls it only after it has checked the first records.
+func (c *topicCopy) prepareTarget(ctx context.Context) error {
+	if err := c.schemas.copySubjects(ctx); err != nil || c.missing == nil {
+		return err
+	}
+	if !c.IsDryRun {
+		topic, err := c.missing.create(ctx, c.target)
+		if err != nil {
+			return err
+		}
+		c.writer = batchWriter{adm: c.target.Admin, topic: topic, ends: make([]int64, c.partitions)}
+		c.state.TargetID = topic.ID.String()
+	}
+	c.missing.describe(c.Options, c.target.Name)
+	c.missing = nil
+	return nil
+}
+
+// completeRound sends the records that are missing from the last round of an earlier run. It continues that run's sequences, so the broker
+// rejects whatever of those records is still on its way.
+func (c *topicCopy) completeRound(ctx context.Context, f *filler, s *sender) error {
+	plan, selected := c.state.Round, c.source.Select()
+	ranges := make(map[int32]records.OffsetRange)
+	for partition, from := range c.state.Positions {
+		if _, isSelected := selected.Ranges[int32(partition)]; isSelected {
+			ranges[int32(partition)] = records.OffsetRange{From: max(from, selected.LogStarts[int32(partition)]), To: plan.Ends[partition]}
+		}
+	}
+	f.begin(c.state.Positions, plan.Partitions)
+	f.isReplaying = true
+	err := c.source.Read(ctx, ranges, f)
+	f.isReplaying = false
+	if err != nil {
+		return err
+	}
+	starts, err := c.writer.listOffsets(ctx, client.AtEarliest)
+	if err != nil {
+		return err
+	}
+	f.round.sort()
+	queues := make(map[int32][]record.Batch)
+	for _, w := range plan.Writes {
+		written, err := c.writer.countWritten(ctx, plan, w, max(w.MinOffset, starts[w.Partition]))
+		if err != nil {
+			return err
+		}
+		c.counts.Earlier.Add(int64(written))
+		// If the source has since removed some of the records, it is unknown which. Counting from the end then loses none of the others.
+		entries := f.round.entries[w.Partition]
+		missing := entries[max(len(entries)-int(w.Count-written), 0):]
+		if len(missing) == 0 {
+			continue
+		}
+		if queues[w.Partition], err = s.builder.build(f.round, missing, plan, record.AddSequence(w.Sequence, written)); err != nil {
+			return err
+		}
+	}
+	if err := s.send(queues); err != nil {
+		return err
+	}
+	c.state.Records = c.counts.Earlier.Load() + c.counts.Written.Load()
+	c.state.Positions, c.state.Round = plan.Ends, nil
+	return nil
+}
