@@ -3,6 +3,8 @@ package remote_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -127,6 +129,25 @@ func TestTrimBeforeADeletionCanBeUndone(t *testing.T) {
 		s.expectText(plan.Notes, "trimmed by 1 offset shortly before its deletion")
 		s.expect(s.readCopy("t", 0), "[1:b]")
 		s.do(change{Topics: []string{"t"}, AtMs: plan.TimeMs - 1})
+		s.expect(s.read("t"), "[0:a 1:b]")
+	}, rareCheckpoints)
+}
+
+// The final checkpoint of a topic that has waited long for the bucket outlives the ordinary ones from the time of its deletion.
+func TestTrimBeforeADeletionOutlastsEarlierCheckpoints(t *testing.T) {
+	withSite(t, 1, func(s *site) {
+		s.checkpoint()
+		earlier := must(filepath.Glob(filepath.Join(s.dir, "checkpoints", "*", "*.json.gz")))
+		s.CreateTopic("t", 1)
+		s.produce("t", "a b")
+		s.trim("t", 1)
+		s.deleteTopic("t")
+		time.Sleep(time.Second)
+		s.checkpoint()
+		for _, path := range earlier {
+			check(os.Remove(path))
+		}
+		s.do(change{Topics: []string{"t"}, AtMs: s.plan(change{Topics: []string{"t"}}).TimeMs - 1})
 		s.expect(s.read("t"), "[0:a 1:b]")
 	}, rareCheckpoints)
 }

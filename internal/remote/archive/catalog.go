@@ -120,6 +120,18 @@ func (b *Backup) Select(ctx context.Context, number, atMs int64) (*Checkpoint, e
 	return c, nil
 }
 
+// SelectFinal is Select for the time of a final checkpoint that precedes every ordinary one, as it can if its topic waited long for the
+// bucket. The result has no topics. It is nil for any other time.
+func (b *Backup) SelectFinal(atMs int64) *Checkpoint {
+	at := slices.IndexFunc(b.Finals, func(n Name) bool { return n.Time.UnixMilli() == atMs })
+	if at < 0 || b.Checkpoints[0].Time.UnixMilli() <= atMs {
+		return nil
+	}
+	c := &Checkpoint{Name: b.Finals[at]}
+	b.Finals = slices.DeleteFunc(b.Finals, func(n Name) bool { return n.Time.UnixMilli() > atMs })
+	return c
+}
+
 func (b *Backup) download(ctx context.Context, n Name) (*Checkpoint, error) {
 	if b.cache[n.Key()] == nil {
 		c, err := ReadCheckpoint(ctx, b.store, n)

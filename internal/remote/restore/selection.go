@@ -23,7 +23,12 @@ func (p *plan) selectTopics(ctx context.Context, store bucket.Store) error {
 	if err != nil {
 		return err
 	}
-	p.checkpoint, err = backup.Select(ctx, p.req.Checkpoint, p.req.AtMs)
+	if !p.restoresAll() && p.req.Checkpoint == archive.AnyNumber {
+		p.checkpoint = backup.SelectFinal(p.req.AtMs)
+	}
+	if p.checkpoint == nil {
+		p.checkpoint, err = backup.Select(ctx, p.req.Checkpoint, p.req.AtMs)
+	}
 	if archive.IsCorrupt(err) {
 		return fmt.Errorf("%w; --at selects an earlier checkpoint", err)
 	}
