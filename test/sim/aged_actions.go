@@ -6,7 +6,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -260,8 +262,20 @@ func (h *aged) freeVolumes(m *Machine) {
 		if m.Volumes[dir].full {
 			h.Note("%s of machine %d has space again", dir, m.Number)
 			m.Volumes[dir].Free()
+			if isServing(m) && h.needsRestartWithSpace(m) {
+				h.stop(m)
+				h.start(m)
+			}
 		}
 	}
+}
+
+// needsRestartWithSpace reports whether a machine's process has asked for that. After a power failure, a full volume stays offline if the
+// records in its journal do not fit.
+func (h *aged) needsRestartWithSpace(m *Machine) bool {
+	log := h.Log()
+	sinceStart := log[max(strings.LastIndex(log, fmt.Sprintf("=== machine %d starts", m.Number)), 0):]
+	return regexp.MustCompile(fmt.Sprintf(` %d\.\d+ ERROR .*Free some space, and restart`, m.Number)).MatchString(sinceStart)
 }
 
 // corruptBatch flips a bit in one replica. It prefers partitions that are already corrupt elsewhere.
