@@ -42,6 +42,7 @@ type copier struct {
 	rateLimit    atomic.Int64  // the limit of rate, in bytes per second
 	fetcherLimit atomic.Int32  // for each source broker; see limitFetchers
 	copiedBytes  atomic.Int64
+	maxSchemaID  atomic.Uint32                                     // of the source's registry, while the local one would misread such IDs; otherwise 0
 	partitions   atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
 	lastSample   atomic.Pointer[sample]
 
@@ -79,6 +80,9 @@ func (c *copier) run(ctx context.Context) {
 		for ctx.Err() == nil {
 			timing.Sleep(ctx, sampleInterval)
 			c.measureIdle(ctx)
+			if img := c.Store.Image(); c.record(img) != nil {
+				c.updateSchemaGuard(ctx, img, c.record(img))
+			}
 		}
 	})
 	for ctx.Err() == nil {
@@ -256,6 +260,7 @@ func (c *copier) assign(ctx context.Context, img *metadata.Image, r *protocol.Mi
 		}
 		return
 	}
+	c.updateSchemaGuard(ctx, img, r)
 	// Fetchers end by themselves with their client or their connection.
 	isGone := func(b sourceBroker) bool { return b.client != view.client || b.addr != view.findAddr(b.broker) }
 	maps.DeleteFunc(c.fetchers, func(to route, _ *fetcher) bool { return isGone(to.sourceBroker) })

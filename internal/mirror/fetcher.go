@@ -307,6 +307,10 @@ func (f *fetcher) copyResponse(ctx context.Context, resp *kmsg.FetchResponse, se
 				p.setSource(bounds{data.LogStartOffset, data.HighWatermark}, sentAt)
 			default:
 				p.setSource(bounds{data.LogStartOffset, data.HighWatermark}, sentAt)
+				if err := f.checkSchemaIDs(p, data.RecordBatches); err != nil {
+					f.remove(p, err)
+					continue
+				}
 				copied, err := p.copyBatches(ctx, data.RecordBatches, deadline, now)
 				f.copiedBytes.Add(int64(copied))
 				if copied > 0 {

@@ -153,7 +153,7 @@ func TestSchemasFollow(t *testing.T) {
 func TestSelectionDoesNotLeaveRecordsToOtherSchemas(t *testing.T) {
 	withPair(t, func(t *testing.T, source, local *side) {
 		source.callRegistry("POST", "/subjects/orders-value/versions", `{"schema":"\"long\""}`)
-		for topic, value := range map[string]string{"orders": "\x00\x00\x00\x00\x01\x0e", "counts": "\x00\x00\x00\x00\x00\x00\x00\x07", "text": "a"} {
+		for topic, value := range map[string]string{"orders": "\x00\x00\x00\x00\x01\x0e", "counts": "\x00\x00\x00\x00\x01\x00\x00\x07", "text": "a"} {
 			source.CreateTopic(topic, 1)
 			source.produce(topic, value)
 		}
@@ -166,6 +166,15 @@ func TestSelectionDoesNotLeaveRecordsToOtherSchemas(t *testing.T) {
 		expectText(t, local.do(protocol.MirrorCreate, from(source), include("counts", "text")).Notes, "schemas are not copied")
 		_, err = local.try(protocol.MirrorAlter, include("counts", "text", "orders"))
 		expectText(t, err, "The records of orders have the IDs of schemas")
+
+		settle()
+		source.produce("text", "\x00\x00\x00\x00\x01\x0e")
+		time.Sleep(time.Minute)
+		expect(t, "records of text", len(local.read("text", kgo.ReadUncommitted())), 1)
+		expectText(t, local.status(), "the next records have the IDs of schemas")
+		local.do(protocol.MirrorAlter, include("counts", "text", "_schemas"))
+		time.Sleep(time.Minute)
+		local.expectCopy(source, "text")
 	}, jockotest.SchemaRegistry())
 }
 
