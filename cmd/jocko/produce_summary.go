@@ -35,10 +35,10 @@ func summary(p *records.Pipeline, started time.Time) string {
 // printResumeAdvice says how to continue a load that has failed, unless a repetition needs no change.
 func printResumeAdvice(stderr io.Writer, p *records.Pipeline) {
 	skip, repeated := p.Resume()
-	if skip > 0 {
+	if skip > p.Plan.Skip {
 		fmt.Fprintf(stderr, "To continue after the records that were sent, repeat the command with --skip %d.\n", skip)
 	}
-	if repeated > 0 && (skip > 0 || p.Sent.Load() > 0) {
+	if repeated > 0 && p.Sent.Load() > 0 {
 		fmt.Fprintf(stderr, "Up to %s after record %d may already be in the topic, and would then be there twice.\n",
 			client.Plural(repeated, "record"), skip)
 	}

@@ -26,7 +26,8 @@ has other records needs --append. If the numbers of partitions differ, each key 
 target's producers would send it: the command recognizes their partitioner from existing keys.
 
 Schemas follow the records. If the target has another registry, they are registered there, and
-each record gets its schema's new ID. --key-format none and --value-format none turn that off.
+each record gets its schema's new ID. A key then has another hash, and goes to the partition of
+that hash. --key-format none and --value-format none turn all of that off.
 
 Repeating the command never copies a record twice. It continues an interrupted copy, and adds the
 source's new records to a complete one. The target cluster keeps that progress in a group for
@@ -166,8 +167,9 @@ func (c *topicCopy) parseTargetFlags(cmd *cobra.Command) (err error) {
 // describeSelection returns the flags that select records. They identify a copy, so this text must not change.
 func (c *topicCopy) describeSelection() string {
 	q := c.find.query
+	filter, _ := records.ParseFilter(q.Filter) // parseFormats has checked it.
 	return fmt.Sprintf("%q %q %d %q %q %q", c.offset, c.until, slices.Sorted(slices.Values(c.partitions)), slices.Sorted(slices.Values(q.Keys)),
-		q.Search, q.Filter)
+		strings.ToLower(q.Search), filter)
 }
 
 // chooseSchemaUse returns what --key-format or --value-format says about schemas.

@@ -107,6 +107,9 @@ func (e *copyEnds) openSource(topic string) (copier.Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	if until := end.Until; until != nil && until.Absolute == start.Absolute && until.At >= 0 && until.At < start.At {
+		return nil, usagef("--until %s is before --offset %s", e.until, e.offset)
+	}
 	if e.fromFile != "" {
 		files := []string{e.fromFile}
 		inputs, closeInputs, err := openInputs(e.cmd.InOrStdin(), files)

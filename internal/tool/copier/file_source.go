@@ -47,6 +47,7 @@ type FileSource struct {
 	record     records.Record
 	hasRecord  bool // record was parsed, and no call of Read has taken it yet
 	hasTrailer bool
+	skipped    int64 // records below their ranges
 }
 
 // filePartition is how far a partition has been read.
@@ -70,7 +71,7 @@ func OpenFile(in io.Reader, name string, selection FileRange) (*FileSource, erro
 	if text, err := s.readLine(); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	} else if json.Unmarshal(text, &header) != nil || header.Version == 0 || header.Description == nil {
-		return nil, fmt.Errorf("%s was not written by `jocko topic copy --to-file`: load other files with `jocko produce`", name)
+		return nil, fmt.Errorf("%s was not written by `jocko topic copy --to-file`, or is compressed: load other files with `jocko produce`", name)
 	}
 	isMissing := func(partition int32) bool { return partition < 0 || int(partition) >= header.Partitions }
 	switch {
@@ -213,7 +214,9 @@ func (s *FileSource) Read(ctx context.Context, ranges map[int32]records.OffsetRa
 		if isSelected && s.record.Offset >= r.To {
 			break
 		}
-		if isSelected && s.record.Offset >= r.From {
+		if isSelected && s.record.Offset < r.From {
+			s.skipped++
+		} else if isSelected {
 			if err := sink.Write(&s.record); err != nil {
 				return s.errorAtLine(err)
 			}

@@ -135,6 +135,24 @@ func TestStoredFile(t *testing.T) {
 	})
 }
 
+func TestAnotherVersionOfAFileIsNotTakenForLoaded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		load := func(edit func(string) string) error {
+			file, err := openStoredFile(t, edit)
+			check(t, err)
+			_, err = s.copyTo(file, s.newTarget("t"))
+			return err
+		}
+		unchanged := func(text string) string { return text }
+		check(t, load(unchanged))
+		check(t, load(unchanged))
+		expectError(t, load(func(text string) string {
+			return strings.Replace(text, `{"topic":"orders","partition":0`, `{"partition":0,"offset":1,"key":"c"}`+"\n"+`{"partition":0`, 1)
+		}), "which lacked at least 1 record of this one")
+	})
+}
+
 func TestMalformedFilesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)

@@ -21,6 +21,7 @@ type filler struct {
 	place       placer
 	isReplaying bool // the round has the records of an earlier run, so it must not be divided
 
+	hasMovedKeys           bool // to another partition, because their schema has a new ID
 	now                    time.Time
 	retention              records.Retention
 	sourceRetention        records.Retention
@@ -56,6 +57,7 @@ func (f *filler) Write(r *records.Record) error {
 		return fmt.Errorf("offset %d: %w", r.Offset, err)
 	}
 	f.round.ends[r.Partition()] = r.Offset + 1
+	f.round.examined++
 	if f.round.isFull() && !f.isReplaying {
 		return f.endRound()
 	}
@@ -87,6 +89,7 @@ func (f *filler) add(r *records.Record) (err error) {
 	if err == nil {
 		f.round.add(partition, timestamp, r)
 	}
+	f.hasMovedKeys = f.hasMovedKeys || hasNewKey && partition != r.Partition()
 	return err
 }
 
@@ -103,7 +106,7 @@ func (f *filler) explainExpiry(timestamp int64) error {
 	if f.copy.missing != nil {
 		remedy = "add --config retention.ms=-1"
 	}
-	return fmt.Errorf("%w. To keep such records, %s, or add --new-timestamps. --offset TIME skips them, and --allow-expired writes them regardless",
+	return fmt.Errorf("%w. To keep such records, %s, or add --new-timestamps. --allow-expired writes them regardless",
 		f.retention.CheckAge(timestamp, f.now), remedy)
 }
 
@@ -135,6 +138,9 @@ func (f *filler) endRound() error {
 // report warns of the records that were written although they may not be usable.
 func (f *filler) report() {
 	f.copy.schemas.warnOfUnknown()
+	if f.hasMovedKeys && f.copy.state.Placement.KeepsPartitions {
+		f.note("a new schema ID changes a key's hash, so such keys are in the partitions to which the target's producers will send them")
+	}
 	if f.expired > 0 {
 		f.warn("the retention of %s has already passed %s, so the topic will delete those soon", f.copy.target.Name, client.Plural(f.expired, "record"))
 	}

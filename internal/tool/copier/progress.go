@@ -24,7 +24,7 @@ import (
 // Invariant: the target has each selected record below Positions once, some of those in Round at most once, and no later one. The state
 // is stored, so its fields keep their meanings.
 type progress struct {
-	Copy     string `json:"jocko_topic_copy"` // identifies the source and the selection
+	Copy     string `json:"jocko_topic_copy"` // see identifyCopy
 	TargetID string `json:"target_id"`
 	// Owner identifies the run that has last saved the state, and is "" once that run has ended. Saves counts that run's calls.
 	Owner string `json:"owner,omitempty"`
@@ -34,6 +34,8 @@ type progress struct {
 	OwnsTarget bool       `json:"owns_target"` // the target had no other records when the copy began
 	IsComplete bool       `json:"complete"`    // the last run has reached its end
 	Records    int64      `json:"records"`     // below Positions
+	Examined   int64      `json:"examined"`    // the records below Positions, whether they were selected or not
+	ReadAtMs   int64      `json:"read_at_ms"`  // when the last run began to read
 	Bytes      int64      `json:"bytes"`       // of batches, since the copy was last complete
 	Positions  []int64    `json:"positions"`   // the next offset of each source partition
 	Round      *roundPlan `json:"round,omitempty"`

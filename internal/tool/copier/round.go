@@ -23,10 +23,11 @@ const (
 
 // A round is the selected records of a range of each source partition.
 type round struct {
-	ends    []int64 // the next offset of each source partition
-	fields  []byte
-	entries [][]entry // by target partition
-	count   int
+	ends     []int64 // the next offset of each source partition
+	fields   []byte
+	entries  [][]entry // by target partition
+	count    int
+	examined int64 // includes the records that were not selected
 }
 
 // entry is a record whose key, value and headers are in round.fields.
@@ -41,7 +42,7 @@ func newRound(partitions int) *round { return &round{entries: make([][]entry, pa
 
 // reset empties the round, which then begins at the given positions.
 func (r *round) reset(positions []int64) {
-	r.ends, r.fields, r.count = slices.Clone(positions), r.fields[:0], 0
+	r.ends, r.fields, r.count, r.examined = slices.Clone(positions), r.fields[:0], 0, 0
 	for i, entries := range r.entries {
 		r.entries[i] = entries[:0]
 		if len(entries) == 0 { // The rounds move through the partitions, and would keep the largest capacity of each.

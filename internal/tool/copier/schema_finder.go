@@ -97,7 +97,7 @@ func (f *schemaFinder) find(ctx context.Context, p *part, data []byte) (*schemar
 func (f *schemaFinder) warnOfUnknown() {
 	for _, p := range []*part{&f.key, &f.value} {
 		if p.unknown > 0 && p.unknownIDs < maxUnknownIDs {
-			f.warn("%s began like Confluent's wire format, but the source has no such schema, so none was copied; "+
+			f.warn("%s began like Confluent's wire format, but the source has no such schema, so the copy has only the bytes; "+
 				"--schema-registry names the source's external registry", client.Plural(p.unknown, p.name))
 		}
 	}

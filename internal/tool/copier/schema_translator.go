@@ -25,6 +25,8 @@ type schemaTranslator struct {
 	sourceDecoder, targetDecoder *schemaregistry.Decoder
 	hasCopiedSubjects            bool
 	targetIDs                    map[int]int // by the source's ID
+	// addedTo has the subjects to which this run has added a version, or would have. The value is true if the run has created the subject.
+	addedTo map[string]bool
 }
 
 // translate returns data with the target's ID for its schema, and whether that differs. The result may be in buffer. It fails if the
@@ -59,13 +61,19 @@ func (t *schemaTranslator) translate(ctx context.Context, p *part, data []byte, 
 	return *buffer, true, nil
 }
 
-// checkUnknown fails if the target's registry would decode data whose schema the source does not know.
+// maxLikelyID is above the IDs that registries assign, and below nearly all that binary data has by chance.
+const maxLikelyID = 1 << 20
+
+// checkUnknown fails if the target's registry would decode data whose schema the source does not know, now or once it has assigned the ID.
 func (t *schemaTranslator) checkUnknown(ctx context.Context, p *part, data []byte) error {
 	id := readSchemaID(data)
 	if _, wasRequested := p.known[id]; !wasRequested || len(data) == longBytes {
 		return nil
 	}
-	if _, err := t.targetDecoder.Decode(ctx, data); err != nil {
+	_, err := t.targetDecoder.Decode(ctx, data)
+	hasRegistry := errors.Is(err, schemaregistry.ErrUnknownSchema) || !errors.Is(err, schemaregistry.ErrNotEncoded)
+	mayLackRegistry := len(t.source.Subjects) == 0 && len(t.targetIDs) == 0 && id > 0 && id <= maxLikelyID
+	if err != nil && (!hasRegistry || !mayLackRegistry) {
 		return nil
 	}
 	return fmt.Errorf("the source has no schema %d, so the target's registry would decode the %s with its own schema of that ID: "+
@@ -76,16 +84,40 @@ func (t *schemaTranslator) findTargetID(ctx context.Context, p *part, schema *sc
 	if err := t.copySubjects(ctx); err != nil {
 		return 0, err
 	}
-	if id, isKnown := t.targetIDs[schema.ID]; isKnown {
-		return id, nil
+	if _, isKnown := t.targetIDs[schema.ID]; !isKnown {
+		withSubject := *schema
+		withSubject.Subject = cmp.Or(schema.Subject, p.subject)
+		if err := t.registerForRecords(ctx, withSubject, withSubject.Subject == p.subject); err != nil {
+			return 0, explainRegistration(err)
+		}
 	}
-	withSubject := *schema
-	withSubject.Subject = cmp.Or(schema.Subject, p.subject)
-	registered, err := t.register(ctx, withSubject, 0)
+	return t.targetIDs[schema.ID], nil
+}
+
+// registerForRecords gives an ID to a schema that only records need. It must not become the latest version of a subject that has a history,
+// because producers would then use it. The version is therefore soft-deleted, which leaves the ID readable.
+func (t *schemaTranslator) registerForRecords(ctx context.Context, v schemaregistry.Version, isOfTopic bool) error {
+	subject := t.renameSubject(v.Subject)
+	if found, _ := t.lookUp(schemaregistry.IncludeDeleted(ctx), v, 0); found != nil { // register reports any error.
+		t.targetIDs[v.ID] = found.ID
+		return nil
+	}
+	exists, err := t.registry.HasSubject(ctx, subject)
 	if err != nil {
-		return 0, explainRegistration(err)
+		return fmt.Errorf("subject %s: %w", subject, err)
 	}
-	return registered.ID, nil
+	hasHistory := exists && (!t.addedTo[subject] || isOfTopic && len(t.source.Subjects) > 0)
+	added, err := t.register(ctx, v, 0)
+	if err != nil || !hasHistory || t.IsDryRun {
+		return err
+	}
+	if _, err := t.registry.Delete(ctx, schemaregistry.Deletion{Subject: subject, Version: added.Version}); err != nil {
+		t.warn("version %d of the subject %s is only for the copied records, but is now its latest one, because it cannot be soft-deleted: %v",
+			added.Version, subject, err)
+	} else {
+		t.note("soft-deleted that version, so that the subject keeps its latest one; the records stay readable")
+	}
+	return nil
 }
 
 func explainRegistration(err error) error {
@@ -234,15 +266,21 @@ func (t *schemaTranslator) register(ctx context.Context, v schemaregistry.Versio
 
 // add registers a definition, which is nil in a dry run if the target lacks one of its references.
 func (t *schemaTranslator) add(ctx context.Context, subject string, sourceID int, d *schemaregistry.Definition) (*schemaregistry.Version, error) {
+	_, isLaterVersion := t.addedTo[subject]
 	if t.IsDryRun {
 		if _, wasCounted := t.targetIDs[sourceID]; !wasCounted {
 			t.counts.Schemas.Add(1)
 			t.note("the source's schema %d would be registered under the subject %s", sourceID, subject)
 		}
-		return &schemaregistry.Version{ID: sourceID}, t.registry.CheckWritable(ctx, subject)
+		t.addedTo[subject] = false
+		if d == nil || isLaterVersion { // Its compatibility depends on what was not registered.
+			return &schemaregistry.Version{ID: sourceID}, t.registry.CheckWritable(ctx, subject)
+		}
+		return &schemaregistry.Version{ID: sourceID}, t.registry.CheckRegister(ctx, subject, *d)
 	}
 	added, err := t.registry.Register(ctx, subject, *d)
 	if err == nil {
+		t.addedTo[subject] = t.addedTo[subject] || added.Version == 1
 		t.counts.Schemas.Add(1)
 		t.note("registered the source's schema %d as version %d of the subject %s, with the ID %d", sourceID, added.Version, subject, added.ID)
 	}

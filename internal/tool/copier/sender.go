@@ -113,6 +113,7 @@ func (s *sender) writeRound(r *round) error {
 	}
 	s.state.Positions, s.state.Round = r.ends, nil
 	s.state.Records += int64(r.count)
+	s.state.Examined += r.examined
 	return nil
 }
 

@@ -1,9 +1,13 @@
 package copier
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
+	"strconv"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/records"
@@ -21,7 +25,8 @@ func (c *topicCopy) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	defer func() { err = s.finish(err) }()
+	examinedEarlier := c.state.Examined
+	defer func() { err = cmp.Or(s.finish(err), c.checkSameFile(examinedEarlier)) }()
 	c.counts.Earlier.Store(c.state.Records)
 	if c.state.Round != nil {
 		if err := c.completeRound(ctx, f, s); err != nil {
@@ -34,6 +39,11 @@ func (c *topicCopy) run(ctx context.Context) (err error) {
 	s.start()
 	if err := c.source.Read(ctx, ranges, f); err != nil {
 		return err
+	}
+	for partition, r := range ranges { // A range may end with offsets that have no records.
+		if r.To != unknownEnd {
+			f.round.ends[partition] = max(f.round.ends[partition], r.To)
+		}
 	}
 	if err := f.endRound(); err != nil {
 		return err
@@ -50,24 +60,45 @@ func (c *topicCopy) chooseRanges() map[int32]records.OffsetRange {
 	ranges := maps.Clone(selected.Ranges)
 	var deleted int64
 	for partition, r := range ranges {
-		switch {
-		case int(partition) >= len(saved):
-		case c.state.IsComplete:
-			r.From = max(r.From, saved[partition])
-		default: // The start may be a time such as 2h, which has moved since.
+		if int(partition) < len(saved) { // The start may be a time such as 2h, which has moved since.
 			r.From = max(saved[partition], selected.LogStarts[partition])
 			deleted += r.From - saved[partition]
 		}
 		ranges[partition], positions[partition] = r, r.From
 	}
 	if deleted > 0 {
-		c.warn("the source has deleted %s that the interrupted run had not copied yet", client.Plural(deleted, "offset"))
+		c.warn("since the last run, the source has deleted %s that this copy lacks", client.Plural(deleted, "offset"))
 	}
+	c.warnOfMissedTombstones()
+	c.state.ReadAtMs = c.source.Describe().TimeMs
 	if c.state.IsComplete {
 		c.state.Bytes = 0
 	}
 	c.state.Positions, c.state.IsComplete = positions, false
 	return ranges
+}
+
+// warnOfMissedTombstones warns if compaction may have removed a tombstone since the last run. The copy then keeps the deleted key.
+func (c *topicCopy) warnOfMissedTombstones() {
+	source := c.source.Describe()
+	if source.Configs == nil || !source.Configs.Retention().IsCompacted || c.state.Records == 0 {
+		return
+	}
+	limit, err := strconv.ParseInt(source.Configs.Effective[config.DeleteRetentionMs.Name], 10, 64)
+	if err == nil && source.TimeMs-c.state.ReadAtMs > limit {
+		c.warn("the last run is older than the source's %s, so the copy may keep keys that were deleted since: "+
+			"for an exact copy, delete %s and repeat the command", config.DeleteRetentionMs.Name, c.target.Name)
+	}
+}
+
+// checkSameFile fails if a file has more records below the progress than earlier runs have read, and so is not the file that they loaded.
+func (c *topicCopy) checkSameFile(examined int64) error {
+	if file, isFile := c.source.(*FileSource); isFile && file.skipped > examined {
+		return fmt.Errorf("an earlier run has loaded another version of %s, which lacked at least %s of this one, and those are not in %s: "+
+			"delete the topic and repeat the command, or add --again to load all records once more",
+			file.name, client.Plural(file.skipped-examined, "record"), c.target.Name)
+	}
+	return nil
 }
 
 // prepareTarget creates the topic and its subjects, unless it has done so. The run calls it only after it has checked the first records.
@@ -132,5 +163,6 @@ func (c *topicCopy) completeRound(ctx context.Context, f *filler, s *sender) err
 	}
 	c.state.Records = c.counts.Earlier.Load() + c.counts.Written.Load()
 	c.state.Positions, c.state.Round = plan.Ends, nil
+	c.state.Examined += f.round.examined
 	return nil
 }

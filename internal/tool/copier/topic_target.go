@@ -5,10 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -67,11 +67,27 @@ func ToTopic(ctx context.Context, source Source, target *TopicTarget, o *Options
 	return c.run(ctx)
 }
 
-// identifyCopy returns a text that is the same in all runs of a copy.
+// identifyCopy returns a text that is the same in all runs of a copy. Its part before the dot depends only on the source's topic.
 func identifyCopy(source *Description, selection string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", source.ClusterID, source.Topic, source.ID, selection))
-	return hex.EncodeToString(sum[:8])
+	topic := sha256.Sum256(fmt.Appendf(nil, "%q %q", source.ClusterID, source.Topic))
+	rest := sha256.Sum256(fmt.Appendf(nil, "%q %q", source.ID, selection))
+	return fmt.Sprintf("%x.%x", topic[:3], rest[:6])
 }
+
+// warnOfOtherCopy warns if a copy with another selection has written to the target from the same topic.
+func (c *topicCopy) warnOfOtherCopy(ctx context.Context) {
+	topicHash, _, _ := strings.Cut(c.state.Copy, ".")
+	groups, _ := c.target.Admin.ListGroups(ctx) // The copy does not depend on the result.
+	for _, group := range groups.Groups() {
+		if group != c.store.group && strings.HasPrefix(group, nameGroup(c.target.Name, topicHash+".")) {
+			c.warn("a copy with another range, filter or file has already written from %s to %s, so the records that both select arrive twice",
+				c.source.Describe().Topic, c.target.Name)
+			return
+		}
+	}
+}
+
+func nameGroup(target, copyID string) string { return "jocko-copy-" + target + "-" + copyID }
 
 // plan examines the target and the progress. It changes nothing.
 func (c *topicCopy) plan(ctx context.Context) error {
@@ -87,7 +103,7 @@ func (c *topicCopy) plan(ctx context.Context) error {
 	c.state = progress{Copy: identifyCopy(source, c.Selection), OwnsTarget: true}
 	c.store = progressStore{adm: target.Admin, topic: target.Name, owner: rand.Text()}
 	if !target.KeepsNoProgress {
-		c.store.group = cmp.Or(target.Group, "jocko-copy-"+target.Name+"-"+c.state.Copy)
+		c.store.group = cmp.Or(target.Group, nameGroup(target.Name, c.state.Copy))
 	}
 	if err := c.store.checkAccess(ctx); err != nil {
 		return err
@@ -103,7 +119,7 @@ func (c *topicCopy) plan(ctx context.Context) error {
 	}
 	c.schemas = &schemaTranslator{
 		schemaFinder: newSchemaFinder(c.source, c.Options), counts: c.counts, source: source, topic: target.Name, registry: target.Registry,
-		sharesRegistry: target.IsSourceRegistry(isSameCluster), targetIDs: map[int]int{},
+		sharesRegistry: target.IsSourceRegistry(isSameCluster), targetIDs: map[int]int{}, addedTo: map[string]bool{},
 		sourceDecoder: c.source.Catalog().NewDecoder(), targetDecoder: schemaregistry.NewDecoder(target.Registry),
 	}
 	var subjects []string
@@ -142,7 +158,11 @@ func (c *topicCopy) planExisting(ctx context.Context, topic kadm.TopicDetail) (i
 	}
 	starts, err := c.writer.listOffsets(ctx, client.AtEarliest)
 	c.state.OwnsTarget = slices.Equal(starts, c.writer.ends)
-	if err == nil && !c.state.OwnsTarget && !target.MayAppend {
+	switch {
+	case err != nil, c.state.OwnsTarget:
+	case target.MayAppend, target.CopiesAgain && saved != nil:
+		c.warnOfOtherCopy(ctx)
+	default:
 		err = fmt.Errorf("the topic %s already has records, and no progress of this copy explains them: add --append to write after them, "+
 			"which may duplicate records that another copy has written", target.Name)
 	}
@@ -197,7 +217,12 @@ func (c *topicCopy) planPlacement(ctx context.Context, isContinued bool) (err er
 		fallthrough
 	default:
 		c.state.Placement = choosePlacement(source, c.partitions, evidence)
-		if p := c.state.Placement; !p.KeepsPartitions && p.Partitioner != "" && c.partitions > 1 {
+		switch p := c.state.Placement; {
+		case p.KeepsPartitions || p.Partitioner == "" || c.partitions == 1:
+		case evidence.Keys == 0 && len(source.Keys.ListFitting()) == 0:
+			c.warn("no common partitioner explains where the keys of %s are, so the copy guesses %s; if the producers use another, "+
+				"they will send a key to another partition than its copied records", source.Topic, p.Partitioner)
+		default:
 			c.note("keys are placed with the partitioner %s; --partitioner selects another", p.Partitioner)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -157,11 +158,11 @@ func TestStoredProgress(t *testing.T) {
 		s.CreateTopic("source", 1)
 		s.CreateTopic("target", 1)
 		s.produce("source", newKeyedRecords(0, 5, 1, records.Murmur2, 1)...)
-		if got := identifyCopy(&Description{ClusterID: "c", Topic: "t", ID: "i"}, "s"); got != "e34d02e940511230" {
+		if got := identifyCopy(&Description{ClusterID: "c", Topic: "t", ID: "i"}, "s"); got != "6f8c0b.384113b8e322" {
 			t.Errorf("the identity of a copy has changed to %s", got)
 		}
 		state := fmt.Sprintf(`{"jocko_topic_copy":%q,"target_id":%q,"owner":"A","saves":3,"placement":{"keeps_partitions":true,"partitioner":""},`+
-			`"owns_target":true,"complete":false,"records":2,"bytes":90,"positions":[2],`+
+			`"owns_target":true,"complete":false,"records":2,"examined":2,"read_at_ms":5,"bytes":90,"positions":[2],`+
 			`"round":{"ends":[4],"partitions":1,"producer_id":7,"producer_epoch":0,"writes":[{"p":0,"o":0,"s":0,"n":2}]}}`,
 			identifyCopy(s.open("source").Describe(), ""), s.open("target").Describe().ID)
 		var offsets kadm.Offsets
@@ -263,10 +264,58 @@ func TestDataIsNotMistakenForAnotherSchema(t *testing.T) {
 		check(t, copyValue("long", "\x00\x00\x00\x00\x01\x00\x00\x07", DetectSchemas))
 		expectError(t, copyValue("ambiguous", "\x00\x00\x00\x00\x01\x80\x80\x07", DetectSchemas), "may be a 64-bit integer")
 		expectError(t, copyValue("unknown", "\x00\x00\x00\x00\x02\x0e", DetectSchemas), "would decode the value with its own schema")
+		expectError(t, copyValue("unassigned", "\x00\x00\x00\x00\x09\x0e", DetectSchemas), "would decode the value with its own schema")
 		for _, topic := range []string{"long", "ambiguous", "unknown"} {
 			check(t, copyValue(topic, "", IgnoreSchemas))
 			expectEqual(t, other.read(topic, describeBytes), source.read(topic, describeBytes))
 		}
+	})
+}
+
+func TestCopyLeavesASubjectItsLatestVersion(t *testing.T) {
+	const withFields = `{"type":"record","name":"R","fields":[{"name":"a","type":"int"}%s]}`
+	older, newer := fmt.Sprintf(withFields, ""), fmt.Sprintf(withFields, `,{"name":"b","type":"int","default":0}`)
+	synctest.Test(t, func(t *testing.T) {
+		source, other := newSite(t), newSite(t)
+		latest := other.register("t-value", "avro", newer)
+		source.CreateTopic("t", 1)
+		id := source.register("t-value", "avro", older)
+		for range 2 {
+			source.produce("t", &kgo.Record{Value: []byte{0, 0, 0, 0, byte(id), 2}})
+			_, err := other.copyTo(source.open("t"), other.newTarget("t"))
+			check(t, err)
+		}
+		expectEqual(t, other.read("t", other.describeDecoded()), source.read("t", source.describeDecoded()))
+		versions, err := other.Registry.Versions(schemaregistry.IncludeDeleted(t.Context()), "t-value")
+		check(t, err)
+		if v, err := other.Registry.Get(t.Context(), "t-value", schemaregistry.Latest); v.ID != latest || len(versions) != 2 {
+			t.Errorf("the subject has the versions %v, and the latest is %+v, %v", versions, v, err)
+		}
+	})
+}
+
+func TestRepeatedCopyReportsWhatItHasMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.CreateTopic("source", 1, jockotest.TopicConfig("cleanup.policy", "compact,delete"), jockotest.TopicConfig("delete.retention.ms", "60000"))
+		copyMore := func(trimTo int64, want ...string) {
+			t.Helper()
+			s.produce("source", newKeyedRecords(0, 3, 1, records.Murmur2, 1)...)
+			_, err := s.Admin.DeleteRecords(t.Context(), kadm.OffsetsList{{Topic: "source", At: trimTo}}.Offsets())
+			check(t, err)
+			var warnings []string
+			o := newOptions()
+			o.OnWarning = func(text string) { warnings = append(warnings, text) }
+			check(t, ToTopic(t.Context(), s.open("source"), s.newTarget("target"), o, new(Counts)))
+			if !slices.EqualFunc(warnings, want, strings.Contains) {
+				t.Errorf("got the warnings %q, want %q", warnings, want)
+			}
+		}
+		copyMore(1)
+		copyMore(3)
+		copyMore(8, "the source has deleted 2 offsets")
+		time.Sleep(2 * time.Minute)
+		copyMore(8, "may keep keys that were deleted since")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/travisjeffery/jocko/internal/base/jsontext"
@@ -16,6 +17,7 @@ import (
 type Type struct {
 	Kind    Kind
 	Missing Missing
+	Unit    time.Duration // of a Time
 }
 
 // Kind is the JSON type of a column.
@@ -27,6 +29,8 @@ const (
 	Number  Kind = "number"
 	Boolean Kind = "boolean"
 	JSON    Kind = "JSON" // each cell has an object or an array
+	Date    Kind = "date" // a number of days since 1970
+	Time    Kind = "time" // a number of Units since 1970
 )
 
 // Missing is the meaning of an empty cell.
@@ -70,6 +74,9 @@ func (t *table) chooseTypes(sample []row) error {
 			numeric = append(numeric, values[i]...)
 		}
 	}
+	if err := t.checkFirstRow(sample, values); err != nil {
+		return err
+	}
 	if err := t.chooseNumberFormat(numeric); err != nil {
 		return err
 	}
@@ -86,6 +93,26 @@ func (t *table) chooseTypes(sample []row) error {
 		}
 	}
 	t.note("the columns are %.1000s", strings.Join(described, ", "))
+	return nil
+}
+
+// checkFirstRow fails if the first row has only words, above a column of numbers. It is then the real header, or has units.
+func (t *table) checkFirstRow(sample []row, values [][]value) error {
+	isWords := func(text string) bool {
+		return !strings.ContainsAny(text, "0123456789") && !nullMarker.MatchString(strings.TrimSpace(text))
+	}
+	if len(sample) == 0 || slices.ContainsFunc(sample[0].cells, func(cell string) bool { return !isWords(cell) }) {
+		return nil
+	}
+	for i, column := range values {
+		if len(column) < 2 || !t.columns[i].isInferred || column[0].line != sample[0].line {
+			continue
+		}
+		if !slices.ContainsFunc(column[1:], func(v value) bool { return !looksLikeNumber(v.text) }) {
+			return sample[0].errorf("%.100q is above numbers, so this row seems to be the header: remove line %d if that is a title, "+
+				"or add --text %.100q if this row is a record", column[0].text, t.header.line, t.columns[i].name)
+		}
+	}
 	return nil
 }
 
@@ -117,7 +144,7 @@ const minNumberPercent = 90
 
 // inferType sets the type that all values of a column have, or Text. It fails if they seem to be meant as numbers, but one is none.
 func (t *table) inferType(c *column, values []value) error {
-	c.Type = Type{Text, EmptyText}
+	c.Type = Type{Kind: Text}
 	var others []value
 	var numberLike, markers int
 	for _, v := range values {
@@ -136,9 +163,9 @@ func (t *table) inferType(c *column, values []value) error {
 	switch {
 	case len(values) == 0:
 	case len(others) == 0:
-		c.Type = Type{Number, Null}
+		c.Type = Type{Kind: Number, Missing: Null}
 	case !slices.ContainsFunc(values, func(v value) bool { return !isBoolean(v.text) }):
-		c.Type = Type{Boolean, Null}
+		c.Type = Type{Kind: Boolean, Missing: Null}
 	case numberLike > 0 && 100*(numberLike+markers) >= minNumberPercent*len(values):
 		return others[0].errorf("%w", t.explainNonNumber(c, others[0].text))
 	case 2*len(others) <= len(values):
@@ -184,6 +211,8 @@ func (t *table) appendValue(dst []byte, c *column, cell string) ([]byte, error) 
 			return dst, nil
 		}
 		return nil, t.explainNonNumber(c, cell)
+	case Date, Time:
+		return appendTime(dst, c.Type, cell)
 	case Boolean:
 		if isBoolean(cell) {
 			return append(dst, strings.ToLower(cell)...), nil

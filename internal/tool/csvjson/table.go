@@ -23,7 +23,7 @@ const (
 	maxSampleBytes = 4 << 20
 
 	separatorSampleBytes = 64 << 10
-	separators           = ",;\t|"
+	separators           = "\t;|," // A comma is the most likely to be part of a cell, so it loses a tie.
 )
 
 // Options describes a file. The zero value detects everything.
@@ -139,7 +139,6 @@ func detectSeparator(start []byte) rune {
 				widths = append(widths, len(cells))
 			}
 		}
-		// A data row may have commas in its numbers, so the header, which is one of the first rows, breaks the tie.
 		if width, rows := findMostCommon(widths); width > 1 && rows > bestRows {
 			best, bestRows = separator, rows
 		}

@@ -56,9 +56,6 @@ func PreviewProduce(ctx context.Context, connect Connect, plan *Plan, inputs []i
 
 	err = parseInputs(ctx, plan, &t, inputs, names, func(r *kgo.Record) error {
 		number := plan.Skip + preview.Records + 1
-		if t.retention.IsCompacted && r.Key == nil {
-			return fmt.Errorf("record %d has no key: %w", number, kerr.InvalidRecord)
-		}
 		if r.Partition < 0 && r.Key != nil {
 			r.Partition = byKey(r.Key)
 		}

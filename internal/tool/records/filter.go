@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math/big"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Filter selects records by their key, value and headers. See ParseFilter for its syntax. It is safe for concurrent use.
@@ -48,6 +50,26 @@ type literal struct {
 	number  *big.Float // nil unless the literal is an unquoted number
 	nearest float64    // to number
 	isNull  bool       // the literal is an unquoted null
+}
+
+// String returns a text that is the same for filters that differ only in spaces, quotes, letter case of keywords and order. It is part of
+// the identity of a copy, so it must not change.
+func (f *Filter) String() string {
+	var alternatives []string
+	for _, conditions := range f.alternatives {
+		var texts []string
+		for _, c := range conditions {
+			text := fmt.Sprintf("%s %q", c.part, c.header)
+			for _, s := range c.path {
+				text += fmt.Sprintf(" %t %q %d", s.isElement, s.name, s.index)
+			}
+			texts = append(texts, fmt.Sprintf("%s %t %s %q %t %t", text, c.negated, c.operator, c.literal.text, c.literal.number != nil, c.literal.isNull))
+		}
+		slices.Sort(texts)
+		alternatives = append(alternatives, strings.Join(texts, " and "))
+	}
+	slices.Sort(alternatives)
+	return strings.Join(alternatives, " or ")
 }
 
 // ReadsKey reports whether the result can depend on a record's key.

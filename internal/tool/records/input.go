@@ -73,7 +73,11 @@ func (in *input) open() io.Reader {
 	if mayBeUTF16 := first[0] >= 0xfe; mayBeUTF16 {
 		text = bufio.NewReader(textfile.NewReader(text))
 	}
+	isNamedJSON := strings.Contains(strings.ToLower(filepath.Ext(in.name)), "json")
 	if syntax == SyntaxLines {
+		if isNamedJSON && spansLines(text) && in.plan.OnWarning != nil {
+			in.plan.OnWarning("each line of " + in.name + " is sent as it is; --format jsonl sends each of its objects, and --whole the whole file")
+		}
 		return text
 	}
 	if first, _ := text.Peek(1); bytes.HasPrefix(byteOrderMark, first) {
@@ -81,22 +85,26 @@ func (in *input) open() io.Reader {
 			_, _ = text.Discard(len(byteOrderMark)) // They are buffered.
 		}
 	}
-	opening, at := peekAfter(text, 0, " \t\r\n")
-	isJSON := opening == '{' || opening == '['
-	isNamedJSON := strings.Contains(strings.ToLower(filepath.Ext(in.name)), "json")
-	if syntax == SyntaxCSV || syntax == SyntaxDetect && !isJSON && !isNamedJSON {
+	opening, _ := peekAfter(text, 0, " \t\r\n")
+	isJSON := opening == '{' || opening == '[' || isNamedJSON
+	switch {
+	case syntax == SyntaxCSV, syntax == SyntaxDetect && !isJSON:
 		return in.convert(text, in.convertCSV)
-	}
-	if opening == '{' {
-		if next, _ := peekAfter(text, at+1, " \t\r"); next != '\n' {
-			return text
-		}
-	}
-	if isJSON {
+	case spansLines(text):
 		in.unit = "object"
 		return in.convert(text, convertJSON)
 	}
 	return text
+}
+
+// spansLines reports whether JSON begins with an array or an indented object.
+func spansLines(text *bufio.Reader) bool {
+	opening, at := peekAfter(text, 0, " \t\r\n")
+	if opening == '{' {
+		next, _ := peekAfter(text, at+1, " \t\r")
+		return next == '\n'
+	}
+	return opening == '['
 }
 
 type errorReader struct{ err error }

@@ -52,11 +52,22 @@ func (p *LineParser) parseKcat(c *jsonCursor, r *kgo.Record) error {
 	if err != nil {
 		return err
 	}
-	if r.Key, err = encodeText(p.EncodeKey, "key", key); err != nil {
+	if r.Key, err = encodeKcatData(p.EncodeKey, "key", key); err != nil {
 		return err
 	}
-	r.Value, err = encodeText(p.EncodeValue, "value", value)
+	r.Value, err = encodeKcatData(p.EncodeValue, "value", value)
 	return err
+}
+
+// encodeKcatData is encodeText for data that comes from a topic.
+func encodeKcatData(encode EncodeFunc, part string, data []byte) ([]byte, error) {
+	if encode == nil {
+		return data, nil
+	}
+	return encodeText(func(d Data) ([]byte, error) {
+		d.IsConsumed = true
+		return encode(d)
+	}, part, data)
 }
 
 // kcatData consumes a value. It returns nil for null, the bytes of a string, and the JSON of anything else.

@@ -20,6 +20,11 @@ func (p *LineParser) parseObject(text []byte, r *kgo.Record) (err error) {
 	if !utf8.Valid(text) {
 		return errors.New("the text is not UTF-8")
 	}
+	if p.Syntax == SyntaxDetect && !p.hasParsedObject && isPrintedRecord(*c) {
+		return errors.New("this is a record as kcat or jocko consume prints it: load it with --json instead of --key-field, " +
+			"or add --format jsonl to send each whole line as a value")
+	}
+	p.hasParsedObject = true
 	*r = kgo.Record{Headers: p.Headers, Partition: p.Partition, Timestamp: p.now}
 	if p.KeyField != "" {
 		if r.Key, err = p.readKeyField(*c); err != nil {
@@ -33,6 +38,11 @@ func (p *LineParser) parseObject(text []byte, r *kgo.Record) (err error) {
 	}
 	r.Value, err = encodeText(p.EncodeValue, "value", text)
 	return err
+}
+
+func isPrintedRecord(c jsonCursor) bool {
+	has := func(name string) bool { return new(c).seekPath(name) }
+	return has("topic") && has("partition") && has("offset") && has("key") && (has("payload") || has("value"))
 }
 
 // readKeyField returns the key that an object has in its KeyField. It returns nil if the field is null or empty.

@@ -25,8 +25,9 @@ type LineParser struct {
 	// EncodeKey and EncodeValue, if not nil, convert what is not null. With JSON, their field may then be any JSON value.
 	EncodeKey, EncodeValue EncodeFunc
 
-	now    time.Time // default timestamp
-	isCopy bool      // the last record that was parsed comes from a topic
+	now             time.Time // default timestamp
+	hasParsedObject bool
+	isCopy          bool // the last record that was parsed comes from a topic
 }
 
 // An EncodeFunc converts a key or a value to the bytes to send, which may alias it.

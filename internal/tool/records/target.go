@@ -40,6 +40,9 @@ func (t *target) check(r *kgo.Record, count int64) error {
 	if millis := r.Timestamp.UnixMilli(); millis > maxTimestamp || millis < -maxTimestamp {
 		return fmt.Errorf("record %d has timestamp %d, which is not between the years 1678 and 2262", count, millis)
 	}
+	if t.retention.IsCompacted && r.Key == nil {
+		return fmt.Errorf("record %d has no key: %w", count, kerr.InvalidRecord)
+	}
 	if int(r.Partition) >= t.partitions {
 		return fmt.Errorf("record %d is for partition %d, but the topic has %s: --partition -1 ignores the partitions of the input",
 			count, r.Partition, client.Plural(int64(t.partitions), "partition"))

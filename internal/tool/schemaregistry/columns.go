@@ -2,6 +2,7 @@ package schemaregistry
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tidwall/gjson"
 	"github.com/twmb/avro"
@@ -12,29 +13,30 @@ import (
 
 // These functions set Encoder.Columns. They omit a field that may have several types, so its values decide.
 
-func newColumnType(kind csvjson.Kind, isNullable bool) csvjson.Type {
-	switch {
-	case isNullable:
-		return csvjson.Type{Kind: kind, Missing: csvjson.Null}
-	case kind == csvjson.Text:
-		return csvjson.Type{Kind: kind, Missing: csvjson.EmptyText}
-	}
-	return csvjson.Type{Kind: kind, Missing: csvjson.Omitted}
-}
-
-// kindsByTypeName has the type names of both Avro and JSON Schema.
-var kindsByTypeName = map[string]csvjson.Kind{
-	"string": csvjson.Text, "enum": csvjson.Text, "bytes": csvjson.Text, "fixed": csvjson.Text, "boolean": csvjson.Boolean,
-	"int": csvjson.Number, "long": csvjson.Number, "float": csvjson.Number, "double": csvjson.Number, "integer": csvjson.Number,
-	"number": csvjson.Number, "record": csvjson.JSON, "map": csvjson.JSON, "array": csvjson.JSON, "object": csvjson.JSON,
+// columnTypes has the names of types in Avro and in JSON Schema, and those of Avro's logical types.
+var columnTypes = map[string]csvjson.Type{
+	"string": {Kind: csvjson.Text}, "enum": {Kind: csvjson.Text}, "bytes": {Kind: csvjson.Text}, "fixed": {Kind: csvjson.Text},
+	"int": {Kind: csvjson.Number}, "long": {Kind: csvjson.Number}, "float": {Kind: csvjson.Number}, "double": {Kind: csvjson.Number},
+	"integer": {Kind: csvjson.Number}, "number": {Kind: csvjson.Number}, "decimal": {Kind: csvjson.Number}, "boolean": {Kind: csvjson.Boolean},
+	"record": {Kind: csvjson.JSON}, "map": {Kind: csvjson.JSON}, "array": {Kind: csvjson.JSON}, "object": {Kind: csvjson.JSON},
+	"date": {Kind: csvjson.Date}, "timestamp-millis": {Kind: csvjson.Time, Unit: time.Millisecond},
+	"timestamp-micros": {Kind: csvjson.Time, Unit: time.Microsecond}, "timestamp-nanos": {Kind: csvjson.Time, Unit: time.Nanosecond},
 }
 
 // addColumn adds a field that may have the named types.
 func addColumn(columns map[string]csvjson.Type, field string, typeNames []string) {
-	isNull := func(name string) bool { return name == "null" }
-	if others := slices.DeleteFunc(slices.Clone(typeNames), isNull); len(others) == 1 {
-		columns[field] = newColumnType(kindsByTypeName[others[0]], len(typeNames) > 1)
+	others := slices.DeleteFunc(slices.Clone(typeNames), func(name string) bool { return name == "null" })
+	if len(others) != 1 {
+		return
 	}
+	t := columnTypes[others[0]]
+	switch isNullable := len(typeNames) > 1; {
+	case isNullable:
+		t.Missing = csvjson.Null
+	case t.Kind != csvjson.Text:
+		t.Missing = csvjson.Omitted
+	}
+	columns[field] = t
 }
 
 func (e *avroEncoder) listColumns() map[string]csvjson.Type {
@@ -50,8 +52,9 @@ func (e *avroEncoder) listColumns() map[string]csvjson.Type {
 		}
 		var typeNames []string
 		for _, branch := range branches {
-			if branch = e.resolve(branch); isDecimal(branch) {
-				typeNames = append(typeNames, "number")
+			branch = e.resolve(branch)
+			if _, isKnown := columnTypes[branch.LogicalType]; isKnown {
+				typeNames = append(typeNames, branch.LogicalType)
 			} else {
 				typeNames = append(typeNames, branch.Type)
 			}

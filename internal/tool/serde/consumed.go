@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
@@ -107,4 +108,34 @@ func (s *Serializer) warnIfUnencoded(ctx context.Context, data []byte) {
 		s.warn(fmt.Sprintf("the subject %s exists, but a consumed %s without a schema is copied unchanged, so a deserializer cannot read it; "+
 			"--%[2]s-format schema encodes it", s.selector.Subject, s.part))
 	}
+}
+
+// maxCheckedIDs bounds the requests for binary data, of which some begins like the wire format by chance.
+const maxCheckedIDs = 100
+
+// checkForeignID examines encoded data from a dump that has no schemas. It fails if the topic has a subject that lacks the data's schema ID,
+// and otherwise warns if it cannot tell that the ID has the same meaning here.
+func (s *Serializer) checkForeignID(ctx context.Context, data []byte) error {
+	const longBytes = 8 // The output of Kafka's LongSerializer begins like the wire format.
+	id := int(binary.BigEndian.Uint32(data[1:]))
+	if s.checkedIDs[id] || len(s.checkedIDs) == maxCheckedIDs || len(data) == longBytes {
+		return nil
+	}
+	s.checkedIDs[id] = true
+	hasSchema, err := s.Load(ctx)
+	if err != nil {
+		return err
+	}
+	registry, _ := s.registry()                                                  // Load has connected.
+	subjects, _ := registry.FindVersions(schemaregistry.IncludeDeleted(ctx), id) // An unknown ID is in no subject.
+	switch _, isInSubject := subjects[s.selector.Subject]; {
+	case isInSubject:
+	case hasSchema:
+		return fmt.Errorf("it has the schema ID %d, which the subject %s lacks, so consumers would misread it: use `jocko topic copy`, which "+
+			"translates IDs, or add --%s-format none to send the bytes regardless", id, s.selector.Subject, s.part)
+	case len(subjects) > 0:
+		s.warn(fmt.Sprintf("a %s keeps the schema ID %d, which in this registry is that of %s; `jocko topic copy` translates IDs between registries",
+			s.part, id, slices.Min(slices.Collect(maps.Keys(subjects)))))
+	}
+	return nil
 }

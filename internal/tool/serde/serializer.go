@@ -27,6 +27,7 @@ type Serializer struct {
 	hasCheckedPlainCopy bool
 	encoders            map[schemaregistry.Selector]*schemaregistry.Encoder
 	fingerprints        map[int]string          // by schema ID; "" if the cluster has no registry
+	checkedIDs          map[int]bool            // see checkForeignID
 	decoder             *schemaregistry.Decoder // nil before the first edited record
 }
 
@@ -43,7 +44,7 @@ func NewSerializer(topic, part string, selected *schemaregistry.Selector, regist
 ) *Serializer {
 	s := &Serializer{
 		part: part, registry: registry, selector: schemaregistry.Selector{Subject: topic + "-" + part},
-		encoders: map[schemaregistry.Selector]*schemaregistry.Encoder{}, fingerprints: map[int]string{}, warn: warn,
+		encoders: map[schemaregistry.Selector]*schemaregistry.Encoder{}, fingerprints: map[int]string{}, checkedIDs: map[int]bool{}, warn: warn,
 	}
 	if selected != nil {
 		s.selector, s.isSelected = *selected, true
@@ -104,6 +105,8 @@ func (s *Serializer) Encode(ctx context.Context, d records.Data) ([]byte, error)
 		return d.Text, nil
 	case d.Decoding.HasSchema && d.Decoding.Original != nil:
 		return s.restore(ctx, &d)
+	case d.IsConsumed && d.Form == records.FormLine && schemaregistry.HasHeader(d.Text):
+		return d.Text, s.checkForeignID(ctx, d.Text)
 	case isDecoded:
 		return d.Bytes()
 	case d.IsConsumed && d.IsString(): // consume prints undecoded bytes as a string
