@@ -139,7 +139,7 @@ func (f *filler) endRound() error {
 func (f *filler) report() {
 	f.copy.schemas.warnOfUnknown()
 	if f.hasMovedKeys && f.copy.state.Placement.KeepsPartitions {
-		f.note("a new schema ID changes a key's hash, so such keys are in the partitions to which the target's producers will send them")
+		f.note("a new schema ID changes a key's hash, so such keys have moved to the partitions to which the target's producers will send them")
 	}
 	if f.expired > 0 {
 		f.warn("the retention of %s has already passed %s, so the topic will delete those soon", f.copy.target.Name, client.Plural(f.expired, "record"))

@@ -1,6 +1,8 @@
 package schemaregistry
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -39,8 +41,10 @@ func addColumn(columns map[string]csvjson.Type, field string, typeNames []string
 	columns[field] = t
 }
 
-func (e *avroEncoder) listColumns() map[string]csvjson.Type {
+// listColumns also needs the schema's text, because the parsed schema lacks the logical types of dates and times.
+func (e *avroEncoder) listColumns(schemaText string) map[string]csvjson.Type {
 	columns := make(map[string]csvjson.Type)
+	fieldTexts := gjson.Get(schemaText, "fields")
 	fields := e.resolve(e.schema.Root).Fields
 	for i := range fields {
 		branches := []*avro.SchemaNode{&fields[i].Type}
@@ -51,10 +55,14 @@ func (e *avroEncoder) listColumns() map[string]csvjson.Type {
 			}
 		}
 		var typeNames []string
-		for _, branch := range branches {
+		for j, branch := range branches {
 			branch = e.resolve(branch)
-			if _, isKnown := columnTypes[branch.LogicalType]; isKnown {
-				typeNames = append(typeNames, branch.LogicalType)
+			logicalType := branch.LogicalType
+			for _, path := range []string{fmt.Sprintf("%d.type.logicalType", i), fmt.Sprintf("%d.type.%d.logicalType", i, j)} {
+				logicalType = cmp.Or(logicalType, fieldTexts.Get(path).Str)
+			}
+			if _, isKnown := columnTypes[logicalType]; isKnown {
+				typeNames = append(typeNames, logicalType)
 			} else {
 				typeNames = append(typeNames, branch.Type)
 			}

@@ -74,7 +74,7 @@ func (c *Client) newEncoder(ctx context.Context, s Selector) (_ *Encoder, err er
 	case schema.Avro:
 		a := newAvroEncoder(parsed.Avro())
 		a.rejectsAmbiguity = s.RejectsAmbiguity
-		e.appendPayload, e.Columns = a.appendPayload, a.listColumns()
+		e.appendPayload, e.Columns = a.appendPayload, a.listColumns(v.Text)
 		e.sample = func(s *sampler) string { return s.sampleAvro(parsed.Avro(), parsed.Avro().Root) }
 	case schema.Protobuf:
 		p := protobufEncoder{schema: parsed.Protobuf()}
