@@ -1,6 +1,9 @@
 package record
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Builder builds a record batch. Create one with NewBuilder and call Reset to reuse it.
 type Builder struct {
@@ -74,6 +77,9 @@ func (b *Builder) attribute(bit int16, on bool) {
 	}
 	h.put16(posAttributes, a)
 }
+
+// Grow makes space for records of a total size in bytes.
+func (b *Builder) Grow(bytes int) { b.b = slices.Grow(b.b, bytes) }
 
 // Count returns the number of records added so far.
 func (b *Builder) Count() int { return int(b.count) }

@@ -13,7 +13,7 @@ import (
 
 const (
 	// roundBytes is the size from which a round is sent. Two rounds are in memory: one that is filled, and one that is sent.
-	roundBytes = 8 << 20
+	roundBytes = 4 << 20
 	// maxBatchBytes is the size of a full batch before compression, if the topic allows it.
 	maxBatchBytes = 1 << 20
 	// entryOverhead bounds what a batch adds to a record's fields: its length, attributes, timestamp and offset. It is also about the size
@@ -38,7 +38,9 @@ type entry struct {
 	codec           record.Codec
 }
 
-func newRound(partitions int) *round { return &round{entries: make([][]entry, partitions)} }
+func newRound(partitions int) *round {
+	return &round{fields: make([]byte, 0, roundBytes+maxBatchBytes), entries: make([][]entry, partitions)}
+}
 
 // reset empties the round, which then begins at the given positions.
 func (r *round) reset(positions []int64) {
@@ -54,7 +56,11 @@ func (r *round) reset(positions []int64) {
 func (r *round) add(partition int32, timestamp int64, source *records.Record) {
 	from := len(r.fields)
 	r.fields = source.AppendFields(r.fields)
-	r.entries[partition] = append(r.entries[partition], entry{timestamp, uint32(from), uint32(len(r.fields)), source.Partition(), source.Codec})
+	entries := r.entries[partition]
+	if len(entries) == cap(entries) { // append would grow a large slice in small steps
+		entries = slices.Grow(entries, len(entries))
+	}
+	r.entries[partition] = append(entries, entry{timestamp, uint32(from), uint32(len(r.fields)), source.Partition(), source.Codec})
 	r.count++
 }
 
@@ -91,6 +97,7 @@ func (b *batchBuilder) build(r *round, entries []entry, plan *roundPlan, sequenc
 		}
 		encode := func(codec record.Codec) record.Batch {
 			builder := b.reset(codec)
+			builder.Grow(min(size, limit))
 			builder.SetProducer(record.ProducerID(plan.ProducerID), record.ProducerEpoch(plan.ProducerEpoch), sequence, false)
 			for _, e := range entries[:count] {
 				builder.AppendEncoded(e.timestamp, r.fields[e.from:e.to])

@@ -50,6 +50,8 @@ type literal struct {
 	number  *big.Float // nil unless the literal is an unquoted number
 	nearest float64    // to number
 	isNull  bool       // the literal is an unquoted null
+	// spellings has texts of which each field that equals the literal contains one, unless the field has escapes. It may be empty.
+	spellings [][]byte
 }
 
 // String returns a text that is the same for filters that differ only in spaces, quotes, letter case of keywords and order. It is part of
@@ -161,6 +163,9 @@ func (m *matcher) matchData(c *condition, data []byte, decoded bool) bool {
 	if len(c.path) == 0 && !decoded {
 		return c.compare(data)
 	}
+	if c.operator == "=" && !c.literal.mayBeIn(data) {
+		return false
+	}
 	// Validation takes several times as long as the search, and most records fail the search.
 	return m.matchJSON(c, &jsonCursor{b: data}, c.path) && (decoded || json.Valid(data))
 }
@@ -217,6 +222,12 @@ func (c *condition) compare(field []byte) bool {
 		return c.operator == ">" || c.operator == ">="
 	}
 	return c.operator == "=" || c.operator == "<=" || c.operator == ">="
+}
+
+// mayBeIn returns false if no field of some JSON can equal the literal. It is several times as fast as finding the field.
+func (l *literal) mayBeIn(data []byte) bool {
+	return len(l.spellings) == 0 || bytes.IndexByte(data, '\\') >= 0 ||
+		slices.ContainsFunc(l.spellings, func(text []byte) bool { return bytes.Contains(data, text) })
 }
 
 // compareField returns the sign of field minus the literal. A number is comparable only with a number, which may have

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -167,7 +168,25 @@ func (p *filterParser) parseLiteral() (literal, error) {
 	if l.number != nil {
 		l.nearest, _ = l.number.Float64()
 	}
+	l.spellings = l.listSpellings()
 	return l, err
+}
+
+// listSpellings returns the value of literal.spellings. Each notation of a number has the same significant digits, perhaps around a point.
+func (l *literal) listSpellings() [][]byte {
+	switch {
+	case l.isNull:
+		return nil
+	case l.number == nil:
+		return [][]byte{l.text}
+	}
+	mantissa, _, _ := bytes.Cut(bytes.ToLower(l.text), []byte("e"))
+	digits := bytes.Trim(bytes.Replace(mantissa, []byte("."), nil, 1), "-0")
+	spellings := [][]byte{digits}
+	for i := 1; i < len(digits); i++ {
+		spellings = append(spellings, slices.Concat(digits[:i], []byte("."), digits[i:]))
+	}
+	return spellings
 }
 
 // parseText consumes a JSON string or an unquoted token. description names it in the error.

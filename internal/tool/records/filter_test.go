@@ -127,3 +127,22 @@ func FuzzFilter(f *testing.F) {
 		}
 	})
 }
+
+func TestEqualityHoldsInEveryNotation(t *testing.T) {
+	for literal, fields := range map[string][]string{
+		"4710":  {"4710", "4710.0", "4.71e3", "47.1E2", "471e1", "0.00471e6", `"4710"`, `"47\u00310"`},
+		"-0.05": {"-0.05", "-5e-2", "-0.0500"},
+		"0":     {"0", "-0.0", "0e5"},
+		`"a/b"`: {`"a/b"`, `"a\/b"`},
+	} {
+		filter, err := ParseFilter("value.n = " + literal)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, field := range fields {
+			if matches, err := filter.Match(t.Context(), &Record{Value: []byte(`{"n":` + field + "}")}); !matches || err != nil {
+				t.Errorf("%s does not equal %s: %v", field, literal, err)
+			}
+		}
+	}
+}
