@@ -68,7 +68,7 @@ func (c *countdownContext) Err() error {
 
 func TestFilterStopsWithinRecord(t *testing.T) {
 	const fields = 20_000
-	value := `{"a":[[` + strings.Repeat("0,", fields) + `0]],` + strings.Repeat(`"b":0,`, fields) + `"c":0}`
+	value := `{"a":[[` + strings.Repeat("0,", fields) + `0]],` + strings.Repeat(`"b":0,`, fields) + `"c":5}` // Without the 5, no field is visited.
 	r := newFilterRecord(nil, []byte(value), make([]kgo.RecordHeader, fields)...)
 	for _, text := range []string{"value.a[*][*] = 5", "value.a[*][*] != 5", "value.b = 5", "header.h = 5"} {
 		f, err := ParseFilter(text)
