@@ -42,9 +42,11 @@ type copier struct {
 	rateLimit    atomic.Int64  // the limit of rate, in bytes per second
 	fetcherLimit atomic.Int32  // for each source broker; see limitFetchers
 	copiedBytes  atomic.Int64
-	maxSchemaID  atomic.Uint32                                     // of the source's registry, while the local one would misread such IDs; otherwise 0
 	partitions   atomic.Pointer[map[*replica.Partition]*partition] // replaced, never modified
 	lastSample   atomic.Pointer[sample]
+
+	maxSchemaID     atomic.Uint32             // of the source's registry, while the local one would misread such IDs; otherwise 0
+	schemasDeniedAt atomic.Pointer[time.Time] // when the source last denied the lookup of that
 
 	fetchers     map[route]*fetcher
 	parallelisms map[sourceBroker]*parallelism

@@ -7,7 +7,9 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
@@ -25,6 +27,8 @@ const (
 	schemasTopic = "_schemas"
 	// recentSchemas allows for those that the source has registered since the mirror last measured its registry.
 	recentSchemas = 100
+	// deniedRetryInterval keeps a user who may not describe the topic from filling the source's audit log.
+	deniedRetryInterval = time.Hour
 	// A topic's sample begins this many offsets before its end, because the last ones may be transaction markers.
 	sampleOffsets = 10
 	sampleBytes   = 64 << 10
@@ -72,10 +76,18 @@ func (c *copier) updateSchemaGuard(ctx context.Context, img *metadata.Image, r *
 		c.maxSchemaID.Store(0)
 		return
 	}
-	if view, err := c.source.describe(ctx, r, []string{schemasTopic}); err == nil {
-		if id := findMaxSchemaID(ctx, view); id > 0 {
-			c.maxSchemaID.Store(id)
-		}
+	if deniedAt := c.schemasDeniedAt.Load(); deniedAt != nil && time.Since(*deniedAt) < deniedRetryInterval {
+		return
+	}
+	view, err := c.source.describe(ctx, r, []string{schemasTopic})
+	if err != nil {
+		return
+	}
+	if t := view.topics[schemasTopic]; t != nil && t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+		c.schemasDeniedAt.Store(new(time.Now()))
+	}
+	if id := findMaxSchemaID(ctx, view); id > 0 {
+		c.maxSchemaID.Store(id)
 	}
 }
 
