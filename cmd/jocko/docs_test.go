@@ -47,6 +47,7 @@ func TestDocs(t *testing.T) {
 	fmt.Fprintf(&b, "\n## jocko help partitions\n\n%s\n", helpToMarkdown(partitionsHelp))
 	fmt.Fprintf(&b, "\n## jocko help dry-run\n\n%s\n", helpToMarkdown(dryRunHelp))
 	fmt.Fprintf(&b, "\n## jocko help confirmation\n\n%s\n", helpToMarkdown(confirmationHelp))
+	fmt.Fprintf(&b, "\n## jocko help filter\n\n%s\n", helpToMarkdown(filterHelp))
 	documentCommand(&b, newRoot())
 	if *rewrite {
 		if err := os.WriteFile(docsFile, b.Bytes(), 0o644); err != nil {
