@@ -50,7 +50,7 @@ var writers = []*writer{
 			if err != nil {
 				return nil, err
 			}
-			return exec.CommandContext(ctx, binary, "produce", topic, "--bootstrap", c.broker.Addr,
+			return exec.CommandContext(ctx, binary, "produce", topic, "--delimiter", `\n`, "--bootstrap", c.broker.Addr,
 				"--partition", "0",
 				"--codec", codec, "--quiet"), nil
 		},

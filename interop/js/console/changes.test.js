@@ -168,7 +168,7 @@ test("a retry after a lost response shows the restore", async (t) => {
   assert.equal(await shell("jocko consume undone --exit"), "kept\n");
 });
 
-test("a search shows no command, and a record adds no step to Back", async (t) => {
+test("a search shows its command, and a record adds no step to Back", async (t) => {
   await shell("jocko topic create found --partitions 1 && seq 3 | jocko produce found");
   const tab = await Tab.open(t, url);
   await tab.go("topics");
@@ -181,7 +181,8 @@ test("a search shows no command, and a record adds no step to Back", async (t) =
   await tab.see("Create topic");
   await tab.go("topics/found/records?search=2");
   await tab.seeRows("Records", [4], [["2"]]);
-  assert.equal(await tab.scope.locator(".command").count(), 0);
+  const command = await tab.scope.locator(".command code").textContent();
+  assert.equal(JSON.parse(await shell(command)).value, "2");
 });
 
 test("names that look like others", async (t) => {
