@@ -59,7 +59,7 @@ var dryRunCases = []dryRunCase{
 	{command: "produce", accepted: "created input", rejected: []string{"small input", "compacted input", "orders input -p 9 --value-format none", "a/b input", "mirrored input"}},
 	{command: "topic produce", accepted: "orders input --value-format none"},
 	{command: "topic copy", accepted: "orders copied", rejected: []string{
-		"none copied", "orders small", "orders compacted", "orders mirrored", "orders big --replicas 3", "orders --to-file input", "--from-file input other",
+		"none copied", "orders tiny", "orders compacted", "orders mirrored", "orders big --replicas 3", "orders --to-file input", "--from-file input other",
 	}},
 	{command: "perf produce", accepted: "orders -n 1", rejected: []string{"small -n 1", "mirrored -n 1"}},
 	{command: "perf latency", accepted: "orders -n 1"},
@@ -241,6 +241,7 @@ quotas: [{user: erin, limits: {producer_byte_rate: 1MB}}]`
 	}
 	for _, line := range []string{
 		"topic create orders -p 2 -c max.message.bytes=100000", "topic create hanging waiting", "topic create small -c max.message.bytes=150",
+		"topic create tiny -c max.message.bytes=70", // Compression fits a record into the topic small.
 		"topic create compacted -c cleanup.policy=compact", "produce orders input input -p 0",
 		"topic create tiered -c remote.storage.enable=true -c local.retention.ms=1",
 		"group reset-offsets idle --topic orders --to-offset 1 --execute",

@@ -175,6 +175,13 @@ func (c *topicCopy) checkExisting(ctx context.Context, topic kadm.TopicDetail) e
 	if err := client.CheckTopic(ctx, target.Admin, target.Name, kmsg.ACLOperationWrite); err != nil {
 		return fmt.Errorf("topic %s: %w", target.Name, err)
 	}
+	// This lookup needs the controller and DESCRIBE on the cluster. A copy needs neither, so its failure is no rejection.
+	lookupCtx, cancel := context.WithTimeout(ctx, target.Admin.Timeout())
+	defer cancel()
+	mirrored, _ := client.ListMirroredTopics(lookupCtx, target.Admin)
+	if err := mirrored.CheckWritable(target.Name); err != nil {
+		return fmt.Errorf("topic %s: %w", target.Name, err)
+	}
 	configs, err := readConfigs(ctx, target.Admin, target.Name)
 	switch replicas := topic.Partitions.NumReplicas(); {
 	case err != nil:
