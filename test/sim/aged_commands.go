@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,13 +75,16 @@ func (h *aged) execute(line string) (r Result, interrupted bool) {
 	h.Note("jocko %s: exit code %d %s", line, r.Code, strings.TrimSpace(r.Stderr))
 	for _, text := range h.cli.Forbidden {
 		for printed := range strings.Lines(r.Stdout + r.Stderr) {
-			if strings.Contains(strings.ReplaceAll(printed, ".json:", ""), text) { // a file of the debug bundle
+			if strings.Contains(harmlessText.ReplaceAllString(printed, ""), text) {
 				h.abort("jocko %s prints %q: %s", line, text, printed)
 			}
 		}
 	}
 	return r, !timer.Stop()
 }
+
+// harmlessText matches a file of the debug bundle and a random ID, which can both resemble a forbidden text.
+var harmlessText = regexp.MustCompile(`\.json:|[\w-]{22}`)
 
 // mustExecute runs a command line that nothing can keep from succeeding.
 func (h *aged) mustExecute(line string) {
