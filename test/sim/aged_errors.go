@@ -73,9 +73,9 @@ var errorCauses = []errorCause{
 		return len(h.listImpaired()) > 0
 	}},
 	// The details of these are on the standard output. checkOperations judges those of moves.
-	{regexp.MustCompile(`^the cluster is (?:unhealthy|degraded)(: the backup is failing$)?`), func(h *aged, match []string) bool {
-		blamesOnlyBackup := match[1] != ""
-		return blamesOnlyBackup && h.bucket.mayFail() || h.isBackupLate() || h.hasFault()
+	{regexp.MustCompile(`^the cluster is (?:unhealthy|degraded)(: the backup is failing|: .* tiered storage)?`), func(h *aged, match []string) bool {
+		blamesBucket := match[1] != ""
+		return blamesBucket && h.bucket.mayFail() || h.isBackupLate() || h.hasFault()
 	}},
 	{regexp.MustCompile(`elections? failed$`), func(h *aged, _ []string) bool {
 		// The preferred leader can be a replica that is still being copied. Its move may have ended during the command.
