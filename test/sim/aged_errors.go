@@ -42,7 +42,7 @@ var errorCauses = []errorCause{
 	{regexp.MustCompile(`disks? of brokers? ([\d, and]+) (is|are) full`), func(h *aged, match []string) bool {
 		return h.allMachines(match[1], hasFullVolume)
 	}},
-	{regexp.MustCompile(`^(\S+-\d+) on broker \d+: KAFKA_STORAGE_ERROR`), func(h *aged, match []string) bool {
+	{regexp.MustCompile(`(\S+-\d+)(?: on broker \d+)?: KAFKA_STORAGE_ERROR`), func(h *aged, match []string) bool {
 		return h.countFullMachines() > 0 || h.allPartitions(match[1], h.isTampered) // the replica may have lost its log
 	}},
 	{regexp.MustCompile(`KAFKA_STORAGE_ERROR|B available$`), func(h *aged, _ []string) bool { return h.countFullMachines() > 0 }},
