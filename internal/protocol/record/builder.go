@@ -2,7 +2,6 @@ package record
 
 import (
 	"math"
-	"slices"
 )
 
 // Builder builds a record batch. Create one with NewBuilder and call Reset to reuse it.
@@ -46,6 +45,12 @@ func (b *Builder) Reset() {
 	b.baseFixed = false
 }
 
+// ResetIn is like Reset, but the batch goes into the spare capacity of memory as far as it fits there.
+func (b *Builder) ResetIn(memory []byte) {
+	b.b = memory[len(memory):]
+	b.Reset()
+}
+
 func (b *Builder) header() Batch { return Batch(b.b) }
 
 // SetBaseOffset sets the batch's base offset. It must be called before the first record is added.
@@ -77,9 +82,6 @@ func (b *Builder) attribute(bit int16, on bool) {
 	}
 	h.put16(posAttributes, a)
 }
-
-// Grow makes space for records of a total size in bytes.
-func (b *Builder) Grow(bytes int) { b.b = slices.Grow(b.b, bytes) }
 
 // Count returns the number of records added so far.
 func (b *Builder) Count() int { return int(b.count) }
@@ -155,7 +157,21 @@ func AppendField(b, f []byte) []byte {
 
 // Build returns the finished batch in newly allocated memory. It panics if there are no records. Call Reset before
 // reusing the builder.
-func (b *Builder) Build() Batch {
+func (b *Builder) Build() Batch { return compress(b.complete(), b.codec, b.level) }
+
+// BuildInPlace is like Build, but a batch without compression stays in the builder's memory. The next batch needs ResetIn.
+func (b *Builder) BuildInPlace() Batch {
+	if b.codec != None {
+		return b.Build()
+	}
+	h := b.complete()
+	h.put32(posLength, int32(len(h)-LengthOverhead))
+	h.seal()
+	return h
+}
+
+// complete fills in the header's description of the records.
+func (b *Builder) complete() Batch {
 	if b.count == 0 {
 		panic("BUG: batch has no records")
 	}
@@ -164,7 +180,7 @@ func (b *Builder) Build() Batch {
 	h.put64(posMaxTimestamp, b.max)
 	h.put32(posLastDelta, b.last)
 	h.put32(posCount, b.count)
-	return compress(h, b.codec, b.level)
+	return h
 }
 
 // compress returns a copy of an uncompressed batch compressed with c, with length, attributes and CRC filled in.

@@ -93,9 +93,9 @@ func (w *batchWriter) listOffsets(ctx context.Context, at int64) ([]int64, error
 }
 
 // newProducer returns a plan that has only a new producer ID.
-func (w *batchWriter) newProducer(ctx context.Context) (plan roundPlan, _ error) {
+func newProducer(ctx context.Context, target *TopicTarget) (plan roundPlan, _ error) {
 	err := retry(ctx, func() error {
-		response, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, w.adm.Wire)
+		response, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, target.Admin.Wire)
 		if err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (w *batchWriter) newProducer(ctx context.Context) (plan roundPlan, _ error)
 		return kerr.ErrorForCode(response.ErrorCode)
 	})
 	if err != nil {
-		return plan, fmt.Errorf("cannot get a producer ID for the topic %s, which needs WRITE on it: %w", w.topic.Topic, err)
+		return plan, fmt.Errorf("cannot get a producer ID for the topic %s, which needs WRITE on it: %w", target.Name, err)
 	}
 	return plan, nil
 }

@@ -92,7 +92,7 @@ func TestRecordsSurviveAFile(t *testing.T) {
 				var file bytes.Buffer
 				check(t, ToFile(t.Context(), source.open("t"), &file, newOptions(), new(Counts)))
 				for _, target := range []*site{source, other} {
-					loaded, err := OpenFile(bytes.NewReader(file.Bytes()), "file", FileRange{Start: source.open("t").options.Start})
+					loaded, err := OpenFile(bytes.NewReader(file.Bytes()), "file", FileRange{Start: source.open("t").reader.Options.Start})
 					check(t, err)
 					_, err = target.copyTo(loaded, target.newTarget("loaded"))
 					check(t, err)

@@ -14,9 +14,11 @@ type filler struct {
 	selectingSink
 	ctx    context.Context
 	copy   *topicCopy
+	packer *packer
 	sender *sender
 
 	round       *round
+	packed      *packedRound // the memory for its batches
 	roundStart  time.Time
 	place       placer
 	isReplaying bool // the round has the records of an earlier run, so it must not be divided
@@ -31,7 +33,7 @@ type filler struct {
 
 func newFiller(ctx context.Context, c *topicCopy, s *sender) *filler {
 	f := &filler{
-		selectingSink: selectingSink{Options: c.Options, counts: c.counts}, ctx: ctx, copy: c, sender: s,
+		selectingSink: selectingSink{Options: c.Options, counts: c.counts}, ctx: ctx, copy: c, packer: newPacker(c), sender: s,
 		now: time.Now(), retention: c.configs.Retention(),
 	}
 	if source := c.source.Describe(); source.Configs != nil {
@@ -45,6 +47,7 @@ func newFiller(ctx context.Context, c *topicCopy, s *sender) *filler {
 func (f *filler) begin(positions []int64, partitions int) {
 	f.round, f.roundStart, f.place = newRound(partitions), time.Now(), f.copy.state.Placement.newPlacer(partitions)
 	f.round.reset(positions)
+	f.packed = newPackedRound()
 }
 
 // Write fails if the target would reject, misread or delete the record, and with the error of an earlier round.
@@ -120,18 +123,19 @@ func (f *filler) Flush() error {
 	return f.endRound()
 }
 
-// endRound passes the round to the sender, and begins the next one. It fails with the error of an earlier round.
-func (f *filler) endRound() error {
+// endRound passes the round to the sender, and begins the next one. It fails like pack, or with the error of an earlier round.
+func (f *filler) endRound() (err error) {
 	if err := f.copy.prepareTarget(f.ctx); err != nil {
 		return err
 	}
-	ends := f.round.ends
-	next, err := f.sender.exchange(f.round)
-	if err != nil {
+	if err := f.packer.pack(f.ctx, f.round, f.packed); err != nil {
 		return err
 	}
-	f.round, f.roundStart = next, time.Now()
-	f.round.reset(ends)
+	if f.packed, err = f.sender.exchange(f.packed); err != nil {
+		return err
+	}
+	f.roundStart = time.Now()
+	f.round.reset(f.round.ends)
 	return nil
 }
 

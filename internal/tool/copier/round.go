@@ -2,17 +2,14 @@ package copier
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
 const (
-	// roundBytes is the size from which a round is sent. Two rounds are in memory: one that is filled, and one that is sent.
+	// roundBytes is the size from which a round is sent. One round is filled and packed while the previous one is sent.
 	roundBytes = 4 << 20
 	// maxBatchBytes is the size of a full batch before compression, if the topic allows it.
 	maxBatchBytes = 1 << 20
@@ -74,53 +71,4 @@ func (r *round) sort() {
 			slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(bySource(a, b), cmp.Compare(a.from, b.from)) })
 		}
 	}
-}
-
-// batchBuilder turns rounds into batches. The same records always give batches with the same boundaries, so a broker recognizes a batch
-// that an earlier run has sent.
-type batchBuilder struct {
-	maxBytes int // the topic's limit
-	builders map[record.Codec]*record.Builder
-}
-
-// build returns the batches of some of a round's entries, with the producer of a plan and the given first sequence. Each batch has the
-// compression of its first record. It fails if a record exceeds the topic's limit even if it is compressed.
-func (b *batchBuilder) build(r *round, entries []entry, plan *roundPlan, sequence int32) (batches []record.Batch, _ error) {
-	// Compression can enlarge data a little.
-	limit := min(maxBatchBytes, b.maxBytes-b.maxBytes/32)
-	for len(entries) > 0 {
-		count, size := 0, record.HeaderSize
-		for ; count < len(entries); count++ {
-			if size += int(entries[count].to-entries[count].from) + entryOverhead; size > limit && count > 0 {
-				break
-			}
-		}
-		encode := func(codec record.Codec) record.Batch {
-			builder := b.reset(codec)
-			builder.Grow(min(size, limit))
-			builder.SetProducer(record.ProducerID(plan.ProducerID), record.ProducerEpoch(plan.ProducerEpoch), sequence, false)
-			for _, e := range entries[:count] {
-				builder.AppendEncoded(e.timestamp, r.fields[e.from:e.to])
-			}
-			return builder.Build()
-		}
-		batch := encode(entries[0].codec)
-		if batch.Size() > b.maxBytes { // A file does not say that the record was compressed.
-			batch = encode(record.Zstd)
-		}
-		if batch.Size() > b.maxBytes {
-			return nil, fmt.Errorf("a record of source partition %d needs a batch of %d bytes, above the target's limit of %d: %w",
-				entries[0].sourcePartition, batch.Size(), b.maxBytes, kerr.MessageTooLarge)
-		}
-		batches, entries, sequence = append(batches, batch), entries[count:], record.AddSequence(sequence, int32(count))
-	}
-	return batches, nil
-}
-
-func (b *batchBuilder) reset(codec record.Codec) *record.Builder {
-	if b.builders[codec] == nil {
-		b.builders[codec] = record.NewBuilder(codec, 0)
-	}
-	b.builders[codec].Reset()
-	return b.builders[codec]
 }

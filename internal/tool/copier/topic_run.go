@@ -13,10 +13,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/records"
 )
 
-// run writes the records. One goroutine reads and fills rounds, and another sends them.
+// run writes the records. One goroutine reads, fills and packs rounds, and another sends them.
 func (c *topicCopy) run(ctx context.Context) (err error) {
 	// An interrupt lets the current round finish, so that the next run has nothing to find out.
-	s := newSender(context.WithoutCancel(ctx), c)
+	s := &sender{topicCopy: c, ctx: context.WithoutCancel(ctx)}
 	f := newFiller(ctx, c, s)
 	if c.missing == nil && !c.IsDryRun {
 		// Two runs that begin together both claim the copy here, and the earlier one notices that before it writes.
@@ -36,6 +36,7 @@ func (c *topicCopy) run(ctx context.Context) (err error) {
 	ranges := c.chooseRanges()
 	c.counts.Selected.Store(countOffsets(ranges))
 	f.begin(c.state.Positions, c.partitions)
+	f.packer.begin()
 	s.start()
 	if err := c.source.Read(ctx, ranges, f); err != nil {
 		return err
@@ -141,6 +142,7 @@ func (c *topicCopy) completeRound(ctx context.Context, f *filler, s *sender) err
 		return err
 	}
 	f.round.sort()
+	f.packed.plan = plan
 	queues := make(map[int32][]record.Batch)
 	for _, w := range plan.Writes {
 		written, err := c.writer.countWritten(ctx, plan, w, max(w.MinOffset, starts[w.Partition]))
@@ -154,7 +156,7 @@ func (c *topicCopy) completeRound(ctx context.Context, f *filler, s *sender) err
 		if len(missing) == 0 {
 			continue
 		}
-		if queues[w.Partition], err = s.builder.build(f.round, missing, plan, record.AddSequence(w.Sequence, written)); err != nil {
+		if queues[w.Partition], err = f.packer.build(f.round, missing, f.packed, record.AddSequence(w.Sequence, written)); err != nil {
 			return err
 		}
 	}

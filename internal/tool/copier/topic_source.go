@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -26,7 +25,7 @@ type Cluster struct {
 // TopicSource reads a topic.
 type TopicSource struct {
 	cluster     Cluster
-	options     records.ConsumeOptions
+	reader      records.RangeReader
 	description Description
 	selected    records.Selected
 	catalog     *schemaregistry.Catalog
@@ -34,7 +33,7 @@ type TopicSource struct {
 
 // OpenTopic looks up the topic and the range of options, which must name one topic and have an end. It fails like records.OpenConsumer.
 func OpenTopic(ctx context.Context, cluster Cluster, options records.ConsumeOptions) (*TopicSource, error) {
-	s := &TopicSource{cluster: cluster, options: options, catalog: schemaregistry.NewCatalog(cluster.Registry)}
+	s := &TopicSource{cluster: cluster, catalog: schemaregistry.NewCatalog(cluster.Registry)}
 	name := options.Topics.Names[0]
 	lookupCtx, cancel := context.WithTimeout(ctx, options.Timeout)
 	defer cancel()
@@ -42,6 +41,7 @@ func OpenTopic(ctx context.Context, cluster Cluster, options records.ConsumeOpti
 	if err != nil {
 		return nil, err
 	}
+	s.reader = records.RangeReader{Wire: cluster.Admin.Wire, Connect: cluster.Connect, Options: options, TopicID: topic.ID}
 	s.description = Description{
 		Topic: name, ID: topic.ID.String(), ClusterID: clusterID, TimeMs: time.Now().UnixMilli(),
 		Partitions: len(topic.Partitions), Replicas: topic.Partitions.NumReplicas(),
@@ -99,18 +99,7 @@ func (s *TopicSource) Inspect(ctx context.Context, subjects []string, wantsKeys 
 	return err
 }
 
-// Read implements Source. It fails like records.Consumer.Run.
+// Read implements Source. It fails like records.RangeReader.Read.
 func (s *TopicSource) Read(ctx context.Context, ranges map[int32]records.OffsetRange, sink records.Sink) error {
-	options := s.options
-	options.Ranges = maps.Clone(ranges)
-	maps.DeleteFunc(options.Ranges, func(_ int32, r records.OffsetRange) bool { return r.From >= r.To })
-	if len(options.Ranges) == 0 {
-		return nil
-	}
-	consumer, err := records.OpenConsumer(ctx, s.cluster.Connect, options)
-	if err != nil {
-		return err
-	}
-	defer consumer.Close()
-	return cmp.Or(consumer.Run(ctx, sink), ctx.Err())
+	return s.reader.Read(ctx, ranges, sink)
 }

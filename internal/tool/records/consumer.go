@@ -50,8 +50,8 @@ type ConsumeOptions struct {
 	Group *client.GroupOptions
 	Start Start
 	End   End
-	// Ranges, if not nil, replaces Partitions, Start and End for a single topic without a group.
-	Ranges    map[int32]OffsetRange
+	// unread, if not nil, replaces Start and End. It is what a RangeReader has left.
+	unread    *unreadRanges
 	Committed bool          // skip records of open and aborted transactions
 	MaxWait   time.Duration // how long a broker waits for records
 	Timeout   time.Duration // per request
@@ -106,9 +106,6 @@ func OpenConsumer(ctx context.Context, connect Connect, o ConsumeOptions) (*Cons
 	if err != nil {
 		return nil, err
 	}
-	if o.Ranges != nil {
-		o.Partitions, o.End = slices.Sorted(maps.Keys(o.Ranges)), End{Now: true}
-	}
 	c := &Consumer{
 		opt: o, lookup: lookup, positions: map[protocol.TopicPartition]*position{},
 		budget: decodeBudget{inner: kgo.DefaultDecompressor()}, prober: newProber(lookup, o),
@@ -144,17 +141,28 @@ func (c *Consumer) resolve(parent context.Context) ([]kgo.Opt, error) {
 	}
 	offsets := map[string]map[int32]kgo.Offset{}
 	for _, t := range topics {
-		positions, err := c.startPositions(ctx, &t.topicRef, c.newLister(t.name, t.partitions))
-		if err != nil {
+		var positions []*position
+		if positions, offsets[t.name], err = c.resolveTopic(ctx, &t); err != nil {
 			return nil, err
 		}
-		offsets[t.name] = map[int32]kgo.Offset{}
 		for _, p := range positions {
 			c.positions[p.id()] = p
-			offsets[t.name][p.partition] = kgo.NewOffset().At(p.offset)
 		}
 	}
 	return []kgo.Opt{kgo.ConsumePartitions(offsets)}, nil
+}
+
+// resolveTopic returns the positions in a topic, and the same as kgo's offsets.
+func (c *Consumer) resolveTopic(ctx context.Context, t *readTopic) ([]*position, map[int32]kgo.Offset, error) {
+	if c.opt.unread != nil {
+		return c.opt.unread.resume(&t.topicRef)
+	}
+	positions, err := c.startPositions(ctx, &t.topicRef, c.newLister(t.name, t.partitions))
+	offsets := map[int32]kgo.Offset{}
+	for _, p := range positions {
+		offsets[p.partition] = kgo.NewOffset().At(p.offset)
+	}
+	return positions, offsets, err
 }
 
 func (c *Consumer) newLister(topic string, partitions []int32) offsetLister {

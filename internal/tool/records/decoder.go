@@ -20,7 +20,7 @@ type Record struct {
 	Offset      int64
 	timestamp   int64        // Unix milliseconds
 	appendTime  bool         // the timestamp type is LogAppendTime
-	Codec       record.Codec // of the record's batch; set only by a Consumer
+	Codec       record.Codec // of the record's batch
 	Key, Value  []byte
 	headerCount int
 	rawHeaders  []byte // encoded; see EachHeader
@@ -172,7 +172,7 @@ func (d *decoder) batch(b record.Batch, in batches, state TransactionState, f fu
 	r := &d.record
 	*r = Record{
 		topic: in.topic, partition: in.partition,
-		appendTime:  b.TimestampType() == record.LogAppendTime,
+		appendTime: b.TimestampType() == record.LogAppendTime, Codec: b.Codec(),
 		Transaction: state, ProducerID: int64(b.ProducerID()),
 	}
 	base, timestamp := int64(b.BaseOffset()), b.BaseTimestamp()

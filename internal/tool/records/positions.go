@@ -118,13 +118,6 @@ func (l *offsetLister) resolveEnd(ctx context.Context, e End,
 
 // startPositions resolves the consumer's start and end to a position for each partition of a topic.
 func (c *Consumer) startPositions(ctx context.Context, topic *topicRef, l offsetLister) ([]*position, error) {
-	if c.opt.Ranges != nil {
-		var positions []*position
-		for id, r := range c.opt.Ranges {
-			positions = append(positions, &position{topic: topic, partition: id, offset: r.From, end: r.To})
-		}
-		return positions, nil
-	}
 	start := c.opt.Start
 	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
 	var b logBounds
