@@ -45,6 +45,7 @@ type s3Store struct {
 	prefix      string // empty, or ends in a slash
 	link        link
 	uploads     uploadChecker
+	md5Lanes    md5Lanes
 	// encryption adds its headers to uploads, or is nil. A server rejects a download that has those headers.
 	encryption encrypt.ServerSide
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/fips140"
-	"crypto/md5"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -23,7 +22,7 @@ import (
 func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() io.Reader) (err error) {
 	sent := digest{algorithm: s.uploads.chooseAlgorithm()}
 	if sent.algorithm != checksumNone {
-		if sent, err = computeDigest(sent.algorithm, open()); err != nil {
+		if sent, err = s.computeDigest(sent.algorithm, open()); err != nil {
 			return err
 		}
 	}
@@ -34,7 +33,7 @@ func (s *s3Store) Put(ctx context.Context, key string, size int64, open func() i
 
 	written := sent
 	if sent.algorithm == checksumNone {
-		if written, err = computeDigest(checksumCRC32, open()); err != nil {
+		if written, err = s.computeDigest(checksumCRC32, open()); err != nil {
 			return err
 		}
 	}
@@ -72,7 +71,7 @@ func (s *s3Store) readBack(ctx context.Context, key string, written digest) erro
 		return err
 	}
 	defer body.Close()
-	stored, err := computeDigest(written.algorithm, body)
+	stored, err := s.computeDigest(written.algorithm, body)
 	if err != nil || bytes.Equal(stored.sum, written.sum) {
 		return err
 	}
@@ -87,15 +86,15 @@ type digest struct {
 }
 
 // computeDigest fails only with an error of body.
-func computeDigest(algorithm string, body io.Reader) (d digest, err error) {
-	fips140.WithoutEnforcement(func() { // MD5 detects only accidents here, which FIPS 140 permits.
-		h := md5.New()
-		if algorithm == checksumCRC32 {
-			h = crc32.NewIEEE()
-		}
+func (s *s3Store) computeDigest(algorithm string, body io.Reader) (d digest, err error) {
+	d.algorithm = algorithm
+	if algorithm == checksumCRC32 {
+		h := crc32.NewIEEE()
 		_, err = io.Copy(h, body)
-		d = digest{algorithm: algorithm, sum: h.Sum(nil)}
-	})
+		d.sum = h.Sum(nil)
+		return d, err
+	}
+	fips140.WithoutEnforcement(func() { d.sum, err = s.md5Lanes.sum(body) }) // MD5 detects only accidents here, which FIPS 140 permits.
 	return d, err
 }
 
