@@ -245,6 +245,25 @@ func TestIgnoredChecksumHidesNoCorruption(t *testing.T) {
 	}
 }
 
+// The uploads share one computation of MD5, and each has another length.
+func TestConcurrentUploadsHaveTheirOwnMD5(t *testing.T) {
+	server := new(memoryServer)
+	store := server.open(t, "&checksum=md5")
+	const count = 40
+	var uploads sync.WaitGroup
+	for i := range count {
+		uploads.Go(func() {
+			if err := put(t, store, fmt.Sprint("d/key", i), bytes.Repeat([]byte{byte(i)}, 1+i*9001)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	uploads.Wait()
+	if got := server.takeRequests(); got != strings.Repeat("md5 ", count-1)+"md5" {
+		t.Errorf("the uploads took the requests %q", got)
+	}
+}
+
 func TestOnlyTheServersErrorCodeCounts(t *testing.T) {
 	server := new(memoryServer)
 	store := server.open(t, "")

@@ -144,7 +144,8 @@ func (u *unreadRanges) clonePositions() (clones []*position) {
 // advance moves a position past batches that were decoded.
 func (u *unreadRanges) advance(in batches) {
 	p := u.positions[in.partition]
-	if p.offset = in.next; p.done() {
+	p.offset = in.next
+	if p.done() {
 		delete(u.positions, in.partition)
 	}
 	for batch, rest, err := record.Next(in.records); err == nil; batch, rest, err = record.Next(rest) {
