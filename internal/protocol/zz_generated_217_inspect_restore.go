@@ -10,6 +10,8 @@ type InspectRestoreRequest struct {
 	TopicIds       []UUID // v0+
 	// Requests TopicDefaults.
 	IncludeDefaults bool // v0+, tag 0
+	// These topics are about to be exchanged. The broker flushes their logs before it responds, which shortens the producers' pause.
+	ExchangedTopicIds []UUID // v0+, tag 1
 }
 
 // Default sets every field to Kafka's default.
@@ -50,10 +52,19 @@ func (m *InspectRestoreRequest) encode(e *Encoder, _ int16) {
 	if m.IncludeDefaults {
 		tags++
 	}
+	if len(m.ExchangedTopicIds) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if m.IncludeDefaults {
 		at := e.beginTag(0)
 		e.Bool(m.IncludeDefaults)
+		e.endTag(at)
+	}
+	if len(m.ExchangedTopicIds) > 0 {
+		at := e.beginTag(1)
+		e.arrayLen(true, len(m.ExchangedTopicIds), false)
+		e.uuids(m.ExchangedTopicIds)
 		e.endTag(at)
 	}
 }
@@ -62,11 +73,14 @@ func (m *InspectRestoreRequest) decode(d *Decoder, _ int16) {
 	m.MetadataOffset = d.Int64()
 	m.TopicIds = d.uuids(m.TopicIds, d.arrayLen(true, false, 16))
 	m.IncludeDefaults = false
+	m.ExchangedTopicIds = m.ExchangedTopicIds[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 0:
 			m.IncludeDefaults = d.Bool()
+		case tag == 1:
+			m.ExchangedTopicIds = d.uuids(m.ExchangedTopicIds, d.arrayLen(true, false, 16))
 		default:
 			d.skipRest()
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
@@ -21,7 +22,7 @@ func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protoc
 		s.run(p, t)
 	}
 	if t.end != endNone {
-		r.endPartition(p, t.end)
+		r.endPartition(p, t)
 		return dir, false
 	}
 	if r.quarantineIfStale(p, t.partition) { // the log is not in a missing directory, so a new one may be created
@@ -92,8 +93,8 @@ func (p *Partition) openable() bool {
 
 // endPartition takes a partition offline permanently and wakes its waiters. It removes the log without holding the
 // partition lock, because that may wait for an fsync in progress.
-func (r *Replicas) endPartition(p *Partition, e removalAction) {
-	reason := deleted
+func (r *Replicas) endPartition(p *Partition, t *target) {
+	e, reason := t.end, deleted
 	if e == endStop {
 		reason = stopped
 	}
@@ -102,6 +103,7 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 	log := p.log
 	p.mu.Unlock()
 	if e == endRename && log != nil && !p.IsHidden() {
+		time.Sleep(time.Until(t.renameAt))
 		// The log lacks its topic ID if that could not be written. After an error, the partitions that need either name try again.
 		_ = r.renameLog(log, p.otherTP().Topic)
 	}
@@ -115,7 +117,7 @@ func (r *Replicas) endPartition(p *Partition, e removalAction) {
 		if log == nil {
 			return
 		}
-		defer r.endPartition(p, e) // another log directory may hold a second copy
+		defer r.endPartition(p, t) // another log directory may hold a second copy
 	}
 	dispose := r.dirs.Delete
 	retire := e == endRetire && log.HighWatermark() > log.Start()

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -38,15 +39,22 @@ func (r *Replicas) VisibleByID(id metadata.TopicID, index int32) (*Partition, er
 	return t.partition(index, protocol.ErrUnknownTopicId)
 }
 
+// deletionHeadStart delays the flushes and renames of a deleted topic, which would otherwise compete with the response to its deletion.
+const deletionHeadStart = 20 * time.Millisecond
+
 // endRenamed ends the partitions of a topic that has another name now, and returns them by index.
-func (r *Replicas) endRenamed(before *metadata.Topic) []*Partition {
+func (r *Replicas) endRenamed(img *metadata.Image, before *metadata.Topic) []*Partition {
 	t := r.forget(before.ID)
 	if t == nil {
 		return nil
 	}
+	renaming := &target{end: endRename}
+	if img.IsDeleted(before.ID) && !img.Hidden(before.ID).WasReplaced { // The producers of a replaced topic wait for the renames.
+		renaming.renameAt = time.Now().Add(deletionHeadStart)
+	}
 	for _, p := range t.partitions {
 		if p != nil {
-			r.end(p, endRename)
+			r.end(p, renaming)
 		}
 	}
 	r.metrics.ReleaseTopic(t.traffic)

@@ -146,7 +146,7 @@ func (r *Replicas) FinishStartup(ctx context.Context) error {
 func (r *Replicas) Close() error {
 	r.queue.close()
 	r.All(func(p *Partition) bool {
-		r.end(p, endStop)
+		r.end(p, &target{end: endStop})
 		return true
 	})
 	return r.AwaitReconciled(context.Background())
@@ -225,7 +225,7 @@ func (r *Replicas) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	}
 	renamed := make(map[metadata.TopicID][]*Partition)
 	for _, t := range delta.RenamedTopics {
-		renamed[t.ID] = r.endRenamed(t)
+		renamed[t.ID] = r.endRenamed(next, t)
 	}
 	for _, t := range delta.ChangedTopics {
 		r.update(next, t, dirMissing, renamed[t.ID])
@@ -248,7 +248,7 @@ func (r *Replicas) remove(mt *metadata.Topic, absentFromSnapshot bool) {
 	}
 	for _, p := range t.partitions {
 		if p != nil {
-			r.end(p, action)
+			r.end(p, &target{end: action})
 		}
 	}
 	r.metrics.ReleaseTopic(t.traffic)
@@ -268,10 +268,10 @@ func (r *Replicas) forget(id metadata.TopicID) *topic {
 
 // end permanently stops a partition. The log is closed asynchronously, but fetch sessions, which cache the partition,
 // are notified now, so that they agree with ByName and ByID.
-func (r *Replicas) end(p *Partition, action removalAction) {
+func (r *Replicas) end(p *Partition, t *target) {
 	p.removed.Store(true)
 	p.markWatches()
-	r.queue.push(p, &target{end: action})
+	r.queue.push(p, t)
 }
 
 // update creates new partitions, ends those no longer assigned to this broker, and queues the changes to the others. If the
@@ -289,7 +289,7 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 			t.partitions[i] = r.add(t, desired, loads, inheritsRecords)
 		case p != nil && !assigned:
 			t.partitions[i] = nil
-			r.end(p, r.chooseRemoval())
+			r.end(p, &target{end: r.chooseRemoval()})
 		case p != nil && t.metadataPartitions[i] != mp:
 			r.queue.push(p, desired)
 		}

@@ -5,9 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/remote/remotemeta"
+	"github.com/travisjeffery/jocko/internal/remote/transfer"
 )
 
 // A replacement takes the name of the existing topic in the same entry of the metadata log that deletes that topic, so no producer can
@@ -54,9 +57,55 @@ func (r *releaser) exchangeComplete(ctx context.Context, in *inspection, complet
 	img := r.opts.Store.Image()
 	r.opts.Planning.Release(1)
 	for _, restores := range groupExchanges(img, complete) {
+		r.announceExchange(ctx, img, restores)
 		firstErr = cmp.Or(firstErr, r.release(ctx, in, restores...))
 	}
 	return firstErr
+}
+
+// preparationTimeout bounds how long an exchange waits for the brokers to flush its logs.
+const preparationTimeout = 10 * time.Second
+
+// announceExchange has the replicas of both topics flush their logs while producers can still write. Whatever a broker has not flushed by
+// then only lengthens the pause, so errors do not matter.
+func (r *releaser) announceExchange(ctx context.Context, img *metadata.Image, restores []*protocol.RestoreRecord) {
+	req := &protocol.InspectRestoreRequest{MetadataOffset: int64(img.Index())}
+	var brokers []metadata.BrokerID
+	for _, restore := range restores {
+		for _, id := range []metadata.TopicID{restore.TopicId, img.Hidden(restore.TopicId).ReplacedId} {
+			if t := img.TopicByID(id); t != nil {
+				req.ExchangedTopicIds = append(req.ExchangedTopicIds, id)
+				for _, p := range t.Partitions {
+					brokers = append(brokers, p.ISR...)
+				}
+			}
+		}
+	}
+	slices.Sort(brokers)
+	ctx, cancel := context.WithTimeout(ctx, preparationTimeout)
+	defer cancel()
+	_ = transfer.ForEach(ctx, slices.Compact(brokers), func(ctx context.Context, broker metadata.BrokerID) error {
+		_, _ = r.opts.Nodes.Call(ctx, broker, req)
+		return nil
+	})
+}
+
+// prepareRenames flushes this broker's logs of the topics that announceExchange has listed.
+func (r *Restorer) prepareRenames(ctx context.Context, img *metadata.Image, topics []metadata.TopicID) {
+	var partitions []partitionID
+	for _, id := range topics {
+		if t := img.TopicByID(id); t != nil {
+			partitions = append(partitions, remotemeta.ListPartitions(t)...)
+		}
+	}
+	_ = transfer.ForEach(ctx, partitions, func(_ context.Context, id partitionID) error {
+		if local, err := r.opts.Replicas.ByID(id.TopicId, id.Partition); err == nil {
+			if log := local.Log(); log != nil {
+				_ = log.PrepareRename() // The log directory reports its own failure.
+			}
+		}
+		return nil
+	})
 }
 
 // checkExchange returns why a replacement cannot take its name until an operator acts.

@@ -29,6 +29,7 @@ func (r *Restorer) handleInspect(ctx context.Context, _ metadata.BrokerID, reque
 		return nil, remotemeta.ErrMetadataBehind
 	}
 	img := r.opts.Store.Image()
+	r.prepareRenames(ctx, img, req.ExchangedTopicIds)
 	resp := new(protocol.InspectRestoreResponse)
 	if isPersistent, err := r.releaser.failure.Get(); isPersistent {
 		resp.Problem = err.Error()

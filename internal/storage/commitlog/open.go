@@ -25,6 +25,7 @@ func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
 type openPoints struct {
 	clean                 bool
 	recovery, high, start record.Offset
+	isSynced              bool // the records above the recovery point are durable too
 	hasStart              bool // the checkpoint has an entry for start
 	staleManifest         bool // Kafka or an older version has run since; see manifestsCurrent
 }
@@ -105,6 +106,10 @@ func (o *logLoader) setBounds() {
 		flushed = max(min(p.recovery, end), l.segments[0].base)
 	}
 	l.recoveryPoint.Store(int64(flushed))
+	if p.isSynced {
+		active := l.segments.active()
+		flushed, active.syncedSize = end, active.size
+	}
 	l.flushed.Store(int64(flushed))
 	l.epochs.TruncateEnd(end)
 	l.epochs.TruncateStart(start)

@@ -11,12 +11,36 @@ import (
 
 // The checkpoints list a log by the name of its directory, so a rename has these steps:
 //
-//  1. The log is flushed, and taken out of service.
+//  1. The log's records are made durable, and the log is taken out of service.
 //  2. The checkpoints are written with the log's offsets under both names.
 //  3. The directory is durably renamed.
-//  4. The files are loaded as a new Log.
+//  4. The files are loaded as a new Log, which scans the records above the recovery point.
 //
 // After a crash, the log has its offsets under either name. The caller then recognizes it by its topic ID, and repeats the rename.
+
+// maxRescanBytes is the most that a rename leaves above the recovery point. Scanning that much again takes less time than a full flush, which
+// syncs each index and the producer snapshot.
+const maxRescanBytes = 256 << 10
+
+// PrepareRename does the slow part of a later Rename while the log still serves clients. It fails like Flush.
+func (l *Log) PrepareRename() error {
+	if l.isQuickToReload() {
+		return l.flushData()
+	}
+	return l.Flush()
+}
+
+// isQuickToReload reports whether a short scan restores everything that a full flush would write.
+func (l *Log) isQuickToReload() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.err != nil || l.unsynced.dir || l.moveSource != nil {
+		return false
+	}
+	last := len(l.segments) - 1
+	hasUnsavedSegment := l.segments[last].snapshot != nil || last > 0 && !l.segments[last-1].synced
+	return l.dirty <= maxRescanBytes && !hasUnsavedSegment
+}
 
 // Rename gives a log the name of another topic. It takes l out of service, and Get then returns a new Log with the same files. Nothing
 // may append to l meanwhile. Rename does nothing if l is already out of service, so of two concurrent calls, the second only waits.
@@ -26,7 +50,7 @@ import (
 func (d *Dirs) Rename(l *Log, topic string) error {
 	to := TP{Topic: topic, Partition: l.tp.Partition}
 	d.abortMove(l)
-	flushErr := l.Flush()
+	flushErr := l.PrepareRename()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	switch {
@@ -49,11 +73,11 @@ func (d *Dirs) Rename(l *Log, topic string) error {
 		d.unregister(l)
 		return dir.Err()
 	case err != nil:
-		d.reloadLog(l, l.tp, oldPath)
+		d.reloadLog(l, l.tp, oldPath, flushErr == nil)
 		return err
 	}
 	dir.trash.dropUnder(oldPath)
-	d.reloadLog(l, to, newPath)
+	d.reloadLog(l, to, newPath, flushErr == nil)
 	dir.removeLog(l) // A new log with the old name must not inherit the entries.
 	d.unregister(l)
 	return nil

@@ -3,10 +3,12 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/base/vfs"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
 // TestRenameCrash simulates a power failure after each operation of a rename, and of the creation of a log with the freed name.
@@ -58,6 +60,65 @@ func TestRenameCrash(t *testing.T) {
 				t.Fatalf("crash after operation %d of %d to %d, %v: %v", op, from, fs.Ops(), p, err)
 			}
 		}
+	}
+}
+
+// A rename scans a short tail again instead of writing its indexes. Its records must be durable either way, because the new log says so.
+func TestRenameMakesAnUnflushedTailDurable(t *testing.T) {
+	for batches, wantRecoveryPoint := range map[int]record.Offset{3: 1, 30: 31} {
+		fs, opt, m := vfs.NewMem(), testOptions("/a"), &moveLedger{}
+		opt.Config.SegmentBytes = 1 << 20
+		d := openDirs(t, fs, opt)
+		l := createLog(t, d, "old", opt.Config)
+		m.append(t, l, 100)
+		if err := l.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		for range batches {
+			m.append(t, l, 10_000)
+		}
+		if err := d.Rename(l, "new"); err != nil {
+			t.Fatal(err)
+		}
+		l = d.Get(TP{Topic: "new"})
+		renamedAt, renamedEnd := fs.Ops(), l.End()
+		if l.FlushedOffset() != renamedEnd || l.RecoveryPoint() != wantRecoveryPoint {
+			t.Errorf("%d batches: the log is flushed to %d of %d, with the recovery point %d", batches, l.FlushedOffset(), renamedEnd, l.RecoveryPoint())
+		}
+		m.append(t, l, 100)
+		if err := l.flushData(); err != nil {
+			t.Fatal(err)
+		}
+		d.unlock()
+		for op, durable := range map[int]record.Offset{renamedAt: renamedEnd, fs.Ops(): renamedEnd + 1} {
+			for _, p := range vfs.Policies() {
+				d := openDirs(t, fs.CrashAt(op, p, 1), opt)
+				if err := m.check(d.Get(TP{Topic: "new"}), guarantee{durable: durable}); err != nil {
+					t.Errorf("%d batches, crash after operation %d, %v: %v", batches, op, p, err)
+				}
+				d.unlock()
+			}
+		}
+	}
+}
+
+func TestRenameKeepsAnOpenTransactionOfTheTail(t *testing.T) {
+	opt := testOptions("/a")
+	d := openDirs(t, vfs.NewMem(), opt)
+	defer d.unlock()
+	l := createLog(t, d, "old", opt.Config)
+	mustAppend(t, l, batch(1, 10, 7))
+	if err := l.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, txnBatch(5, 0, 2, 7))
+	want := l.Producers()
+	if err := d.Rename(l, "new"); err != nil {
+		t.Fatal(err)
+	}
+	l = d.Get(TP{Topic: "new"})
+	if first, isOpen := l.FirstUnstable(); !isOpen || first != 1 || !reflect.DeepEqual(l.Producers(), want) {
+		t.Errorf("the first unstable offset is %d (%v), and the producers are %+v, want %+v", first, isOpen, l.Producers(), want)
 	}
 }
 

@@ -588,5 +588,5 @@ func (d *Dirs) Reload(l *Log) *Log {
 	if dir, _ := l.retireFlushLocked(); dir.Err() != nil {
 		return l
 	}
-	return d.reloadLog(l, l.tp, l.currentPath())
+	return d.reloadLog(l, l.tp, l.currentPath(), false)
 }

@@ -82,7 +82,7 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 		dir.markOffline(fmt.Errorf("salvage %s: %w", l.tp, err))
 		return l, s.report, dir.Err()
 	}
-	reloaded := d.reloadLog(l, l.tp, l.currentPath())
+	reloaded := d.reloadLog(l, l.tp, l.currentPath(), false)
 	return reloaded, s.report, reloaded.Err()
 }
 
@@ -345,8 +345,8 @@ func (s *salvager) finishSwap() error {
 }
 
 // reloadLog loads the files of a retired log as after an unclean shutdown, and registers the result as the log of tp. The new
-// log is offline if that fails.
-func (d *Dirs) reloadLog(old *Log, tp TP, path string) *Log {
+// log is offline if that fails. isSynced means that the files have all records durably, so that the new log need not flush them.
+func (d *Dirs) reloadLog(old *Log, tp TP, path string, isSynced bool) *Log {
 	old.mu.Lock()
 	dir := old.dir
 	cfg := *old.cfg
@@ -356,7 +356,7 @@ func (d *Dirs) reloadLog(old *Log, tp TP, path string) *Log {
 	l.claimed.Store(old.Claimed())
 	l.cleanedTo.Store(old.cleanedTo.Load())
 	dir.trash.dropUnder(path) // loading removes the files that await deletion
-	points := openPoints{recovery: old.RecoveryPoint(), high: old.HighWatermark(), start: old.Start()}
+	points := openPoints{recovery: old.RecoveryPoint(), high: old.HighWatermark(), start: old.Start(), isSynced: isSynced}
 	o := logLoader{log: l, points: points}
 	if err := o.run(); err != nil {
 		o.markOffline(dir.ioError("load "+l.tp.String(), err))
