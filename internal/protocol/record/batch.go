@@ -312,3 +312,20 @@ func (b Batch) SetProducerID(id ProducerID) {
 	b.put64(posProducerID, int64(id))
 	b.seal()
 }
+
+// IsProducible reports whether a fetched batch can be produced again with only a new header: it has a record at each of its offsets, and the
+// timestamps that its producer has chosen.
+func (b Batch) IsProducible() bool {
+	return b.Attributes()&^(attrCodec|attrTransactional) == 0 && b.Count() > 0 && b.Count() == b.LastOffsetDelta()+1
+}
+
+// Reissue gives a batch the header that another producer would send outside a transaction, and updates the CRC.
+func (b Batch) Reissue(id ProducerID, epoch ProducerEpoch, sequence int32) {
+	b.SetBaseOffset(0)
+	b.SetLeaderEpoch(NoLeaderEpoch)
+	b.put16(posAttributes, b.Attributes()&^attrTransactional)
+	b.put16(posProducerEpoch, int16(epoch))
+	b.put32(posBaseSequence, sequence)
+	b.put64(posProducerID, int64(id))
+	b.seal()
+}

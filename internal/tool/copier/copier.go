@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/tool/records"
@@ -23,12 +24,23 @@ type Options struct {
 	Match                    func(*records.Record) (bool, error)
 	KeySchemas, ValueSchemas SchemaUse
 	IsDryRun                 bool // read and check everything, but change nothing
-	// OnNote and OnWarning receive what the copy has decided, and what the user may have to act on.
+	// OnNote and OnWarning receive what the copy has decided, and what the user may have to act on. No two calls overlap.
 	OnNote, OnWarning func(text string)
+
+	reporting sync.Mutex
 }
 
-func (o *Options) note(format string, args ...any) { o.OnNote(fmt.Sprintf(format, args...)) }
-func (o *Options) warn(format string, args ...any) { o.OnWarning(fmt.Sprintf(format, args...)) }
+func (o *Options) report(to func(string), text string) {
+	o.reporting.Lock()
+	defer o.reporting.Unlock()
+	to(text)
+}
+
+func (o *Options) note(format string, args ...any) { o.report(o.OnNote, fmt.Sprintf(format, args...)) }
+
+func (o *Options) warn(format string, args ...any) {
+	o.report(o.OnWarning, fmt.Sprintf(format, args...))
+}
 
 // Counts is the state of a copy. It may be read while the copy runs.
 type Counts struct {

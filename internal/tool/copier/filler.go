@@ -17,11 +17,13 @@ type filler struct {
 	packer *packer
 	sender *sender
 
-	round       *round
-	packed      *packedRound // the memory for its batches
-	roundStart  time.Time
-	place       placer
-	isReplaying bool // the round has the records of an earlier run, so it must not be divided
+	round           *round
+	packed          *packedRound // the memory for its batches
+	roundStart      time.Time
+	roundLimit      int // the size from which the round is sent
+	place           placer
+	keepsPartitions bool
+	isReplaying     bool // the round has the records of an earlier run, so it must not be divided
 
 	hasMovedKeys           bool // to another partition, because their schema has a new ID
 	now                    time.Time
@@ -34,7 +36,7 @@ type filler struct {
 func newFiller(ctx context.Context, c *topicCopy, s *sender) *filler {
 	f := &filler{
 		selectingSink: selectingSink{Options: c.Options, counts: c.counts}, ctx: ctx, copy: c, packer: newPacker(c), sender: s,
-		now: time.Now(), retention: c.configs.Retention(),
+		now: time.Now(), roundLimit: firstRoundBytes, retention: c.configs.Retention(),
 	}
 	if source := c.source.Describe(); source.Configs != nil {
 		f.sourceRetention = source.Configs.Retention()
@@ -46,6 +48,7 @@ func newFiller(ctx context.Context, c *topicCopy, s *sender) *filler {
 // begin starts a round for a number of target partitions.
 func (f *filler) begin(positions []int64, partitions int) {
 	f.round, f.roundStart, f.place = newRound(partitions), time.Now(), f.copy.state.Placement.newPlacer(partitions)
+	f.keepsPartitions = f.copy.state.Placement.KeepsPartitions // The sender owns the state later.
 	f.round.reset(positions)
 	f.packed = newPackedRound()
 }
@@ -59,9 +62,14 @@ func (f *filler) Write(r *records.Record) error {
 	if err != nil {
 		return fmt.Errorf("offset %d: %w", r.Offset, err)
 	}
-	f.round.ends[r.Partition()] = r.Offset + 1
-	f.round.examined++
-	if f.round.isFull() && !f.isReplaying {
+	return f.advance(r.Partition(), r.Offset+1, 1)
+}
+
+// advance moves a source partition past some records, and ends a full round.
+func (f *filler) advance(partition int32, next, count int64) error {
+	f.round.ends[partition] = next
+	f.round.examined += count
+	if f.round.estimateSize() >= f.roundLimit && !f.isReplaying {
 		return f.endRound()
 	}
 	return nil
@@ -125,16 +133,18 @@ func (f *filler) Flush() error {
 
 // endRound passes the round to the sender, and begins the next one. It fails like pack, or with the error of an earlier round.
 func (f *filler) endRound() (err error) {
-	if err := f.copy.prepareTarget(f.ctx); err != nil {
-		return err
-	}
 	if err := f.packer.pack(f.ctx, f.round, f.packed); err != nil {
 		return err
 	}
+	// The subjects and the topic are created only now, when the first records have passed all checks.
+	if err := f.copy.schemas.copySubjects(f.ctx); err != nil {
+		return err
+	}
+	f.packed.newTarget, f.copy.missing = f.copy.missing, nil
 	if f.packed, err = f.sender.exchange(f.packed); err != nil {
 		return err
 	}
-	f.roundStart = time.Now()
+	f.roundStart, f.roundLimit = time.Now(), roundBytes
 	f.round.reset(f.round.ends)
 	return nil
 }
@@ -142,7 +152,7 @@ func (f *filler) endRound() (err error) {
 // report warns of the records that were written although they may not be usable.
 func (f *filler) report() {
 	f.copy.schemas.warnOfUnknown()
-	if f.hasMovedKeys && f.copy.state.Placement.KeepsPartitions {
+	if f.hasMovedKeys && f.keepsPartitions {
 		f.note("a new schema ID changes a key's hash, so such keys have moved to the partitions to which the target's producers will send them")
 	}
 	if f.expired > 0 {

@@ -15,6 +15,7 @@ import (
 
 // A packedRound is a round as the batches that the sender writes.
 type packedRound struct {
+	newTarget       *newTopic // to create first; nil if the topic exists
 	ends            []int64
 	count, examined int64
 	plan            *roundPlan // nil without records; the sender adds each write's MinOffset
@@ -26,8 +27,8 @@ func newPackedRound() *packedRound {
 	return &packedRound{memory: make([]byte, 0, roundBytes+maxBatchBytes)}
 }
 
-// packer turns rounds into batches. The same records always give batches with the same boundaries, so a broker recognizes a batch that an
-// earlier run has sent.
+// packer turns rounds into batches. The same records give batches with the same boundaries, so a broker recognizes a batch that an earlier
+// run has sent. If that run has sent a whole batch of the source instead, the broker rejects the later of the two as out of order.
 type packer struct {
 	*topicCopy
 	builders map[record.Codec]*record.Builder
@@ -67,10 +68,13 @@ func (p *packer) pack(ctx context.Context, r *round, packed *packedRound) (err e
 		if len(entries) == 0 {
 			continue
 		}
-		w := write{Partition: int32(partition), Sequence: p.sequences[partition], Count: int32(len(entries))}
+		w := write{Partition: int32(partition), Sequence: p.sequences[partition]}
 		batches, err := p.build(r, entries, packed, w.Sequence)
 		if err := cmp.Or(err, p.reserve(partition, batches)); err != nil {
 			return err
+		}
+		for _, b := range batches {
+			w.Count += b.Count()
 		}
 		packed.plan.Writes, packed.queues[w.Partition] = append(packed.plan.Writes, w), batches
 		p.sequences[partition] = record.AddSequence(w.Sequence, w.Count)
@@ -84,8 +88,14 @@ func (p *packer) build(r *round, entries []entry, packed *packedRound, sequence 
 	maxBytes := p.configs.MaxBatchBytes()
 	limit := min(maxBatchBytes, maxBytes-maxBytes/32) // Compression can enlarge data a little.
 	for len(entries) > 0 {
+		if entries[0].isWhole {
+			batch := r.wholes[entries[0].from]
+			batch.Reissue(record.ProducerID(packed.plan.ProducerID), record.ProducerEpoch(packed.plan.ProducerEpoch), sequence)
+			batches, entries, sequence = append(batches, batch), entries[1:], record.AddSequence(sequence, batch.Count())
+			continue
+		}
 		count, size := 0, record.HeaderSize
-		for ; count < len(entries); count++ {
+		for ; count < len(entries) && !entries[count].isWhole; count++ {
 			if size += int(entries[count].to-entries[count].from) + entryOverhead; size > limit && count > 0 {
 				break
 			}

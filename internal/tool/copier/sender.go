@@ -70,7 +70,26 @@ func (s *sender) finish(readErr error) error {
 	return cmp.Or(err, s.store.save(ctx, s.state, isFinal))
 }
 
+// createTarget creates the topic, except in a dry run, and tells the user.
+func (s *sender) createTarget(n *newTopic) error {
+	if !s.IsDryRun {
+		topic, err := n.create(s.ctx, s.target)
+		if err != nil {
+			return err
+		}
+		s.writer = batchWriter{adm: s.target.Admin, topic: topic, ends: make([]int64, s.partitions)}
+		s.state.TargetID = topic.ID.String()
+	}
+	n.describe(s.Options, s.target.Name)
+	return nil
+}
+
 func (s *sender) writeRound(r *packedRound) error {
+	if r.newTarget != nil {
+		if err := s.createTarget(r.newTarget); err != nil {
+			return err
+		}
+	}
 	if !s.IsDryRun {
 		if r.plan != nil {
 			for i, w := range r.plan.Writes {

@@ -102,24 +102,6 @@ func (c *topicCopy) checkSameFile(examined int64) error {
 	return nil
 }
 
-// prepareTarget creates the topic and its subjects, unless it has done so. The run calls it only after it has checked the first records.
-func (c *topicCopy) prepareTarget(ctx context.Context) error {
-	if err := c.schemas.copySubjects(ctx); err != nil || c.missing == nil {
-		return err
-	}
-	if !c.IsDryRun {
-		topic, err := c.missing.create(ctx, c.target)
-		if err != nil {
-			return err
-		}
-		c.writer = batchWriter{adm: c.target.Admin, topic: topic, ends: make([]int64, c.partitions)}
-		c.state.TargetID = topic.ID.String()
-	}
-	c.missing.describe(c.Options, c.target.Name)
-	c.missing = nil
-	return nil
-}
-
 // completeRound sends the records that are missing from the last round of an earlier run. It continues that run's sequences, so the broker
 // rejects whatever of those records is still on its way.
 func (c *topicCopy) completeRound(ctx context.Context, f *filler, s *sender) error {

@@ -48,7 +48,7 @@ type topicCopy struct {
 	target *TopicTarget
 
 	// plan sets these.
-	missing    *newTopic // nil once the topic exists
+	missing    *newTopic // nil if the topic exists, or the sender has been told to create it
 	partitions int
 	configs    records.TopicConfigs
 	writer     batchWriter

@@ -65,6 +65,9 @@ func (r *Record) AppendFields(dst []byte) []byte {
 	return append(record.AppendVarint(dst, int64(r.headerCount)), r.rawHeaders...)
 }
 
+// Size returns the bytes of the key, the value and the headers.
+func (r *Record) Size() int { return len(r.Key) + len(r.Value) + len(r.rawHeaders) }
+
 // clone returns a copy that does not alias the fetch response. Null keys and values stay nil.
 func (r *Record) clone() *Record {
 	c := *r
@@ -109,6 +112,8 @@ type decoder struct {
 	onError func(err error, next int64) error
 	// onSkip, if not nil, receives the intact batches whose records are not decoded: markers, and aborted ones.
 	onSkip func(record.Batch)
+	// batchSink, if not nil, is offered each batch that lies wholly in the range. f does not get the records of a batch that it takes.
+	batchSink BatchSink
 }
 
 // decode calls f for each record in the offset range [in.from, in.end).
@@ -161,6 +166,16 @@ func (d *decoder) decodeOrSkip(b record.Batch, in batches, transactions *aborted
 }
 
 func (d *decoder) batch(b record.Batch, in batches, state TransactionState, f func(*Record) error) error {
+	if d.batchSink != nil && int64(b.BaseOffset()) >= in.from && int64(b.NextOffset()) <= in.end {
+		isTaken, err := d.batchSink.OfferBatch(in.partition, b, func(examine func(*Record) error) error { return d.eachRecord(b, in, state, examine) })
+		if isTaken || err != nil {
+			return err
+		}
+	}
+	return d.eachRecord(b, in, state, f)
+}
+
+func (d *decoder) eachRecord(b record.Batch, in batches, state TransactionState, f func(*Record) error) error {
 	payload := b.Payload()
 	if codec := b.Codec(); codec != record.None {
 		var err error

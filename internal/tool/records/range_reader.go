@@ -14,8 +14,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
 
-// rangePartitionMaxBytes spreads a response over several partitions, which a copy can then write at the same time.
-const rangePartitionMaxBytes = 1 << 20
+const (
+	// rangePartitionMaxBytes spreads a response over several partitions, which a copy can then write at the same time.
+	rangePartitionMaxBytes = 1 << 20
+	// firstResponseBytes is small, so that the sink can begin its work early.
+	firstResponseBytes = 2 << 20
+)
+
+// A BatchSink is a Sink that can take a batch as a whole.
+type BatchSink interface {
+	// OfferBatch reports whether the sink has taken an intact batch, which it then owns and may change. Otherwise Write receives the batch's
+	// records. eachRecord lets the sink examine them first, and fails with the error of its argument or for a malformed record.
+	OfferBatch(partition int32, b record.Batch, eachRecord func(func(*Record) error) error) (isTaken bool, _ error)
+}
 
 // RangeReader reads given offsets of one topic.
 //
@@ -65,6 +76,7 @@ func (r *RangeReader) readBatches(ctx context.Context, unread *unreadRanges, sin
 	go r.fetchAll(fetchCtx, unread.clonePositions(), responses)
 
 	d := decoder{committed: r.Options.Committed, decompressor: kgo.DefaultDecompressor()}
+	d.batchSink, _ = sink.(BatchSink)
 	idle := time.NewTicker(idleInterval)
 	defer idle.Stop()
 	for {
@@ -75,13 +87,13 @@ func (r *RangeReader) readBatches(ctx context.Context, unread *unreadRanges, sin
 				return ctx.Err()
 			}
 			for _, in := range response {
+				unread.advance(in) // The sink may change the batches.
 				if err := d.decode(in, sink.Write); err != nil {
 					if flushErr := sink.Flush(); flushErr != nil {
 						return flushErr
 					}
 					return err
 				}
-				unread.advance(in)
 			}
 		}
 		if err := sink.Flush(); err != nil {
@@ -94,15 +106,17 @@ func (r *RangeReader) readBatches(ctx context.Context, unread *unreadRanges, sin
 // fetch overlaps the decoding of its previous response.
 func (r *RangeReader) fetchAll(ctx context.Context, positions []*position, out chan<- []batches) {
 	defer close(out)
-	f := newFetcher(r.Wire, r.Options.Committed, r.Options.Timeout)
-	f.maxWait, f.maxBytes, f.partitionMaxBytes = idleInterval, pollMaxBytes, max(rangePartitionMaxBytes, int32(pollMaxBytes/len(positions)))
-	byLeader, err := f.groupByLeader(ctx, positions)
+	base := newFetcher(r.Wire, r.Options.Committed, r.Options.Timeout)
+	base.maxWait, base.partitionMaxBytes = idleInterval, max(rangePartitionMaxBytes, int32(pollMaxBytes/len(positions)))
+	byLeader, err := base.groupByLeader(ctx, positions)
 	if err != nil {
 		return
 	}
 	leaders, ctx := errgroup.WithContext(ctx)
 	for leader, positions := range byLeader {
 		leaders.Go(func() error {
+			f := *base
+			f.maxBytes = firstResponseBytes
 			// The partitions rotate, because the limit on the response favors the first.
 			for ; len(positions) > 0; positions = pending(append(positions[1:], positions[0])) {
 				var response []batches
@@ -113,6 +127,7 @@ func (r *RangeReader) fetchAll(ctx context.Context, positions []*position, out c
 				if err != nil {
 					return err
 				}
+				f.maxBytes = pollMaxBytes
 				if len(response) == 0 { // The leader throttles the client, or has lost the records.
 					return kerr.OffsetNotAvailable
 				}
@@ -141,7 +156,7 @@ func (u *unreadRanges) clonePositions() (clones []*position) {
 	return clones
 }
 
-// advance moves a position past batches that were decoded.
+// advance moves a position past batches.
 func (u *unreadRanges) advance(in batches) {
 	p := u.positions[in.partition]
 	p.offset = in.next
