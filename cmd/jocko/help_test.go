@@ -100,3 +100,13 @@ func TestFlagAliases(t *testing.T) {
 		}
 	}
 }
+
+func TestSectionsNameTheirCommands(t *testing.T) {
+	for _, s := range listSections() {
+		for name, newCommand := range s.commands {
+			if got := newCommand().Name(); got != name {
+				t.Errorf("the entry %s builds the command %s", name, got)
+			}
+		}
+	}
+}

@@ -44,7 +44,7 @@ func run(args []string, in io.Reader, out, errOut io.Writer) int {
 	ctx, gotSIGHUP, stop := notifyInterrupts()
 	defer stop()
 
-	root := newRoot()
+	root := newRoot(args...)
 	root.SetArgs(args)
 	root.PersistentPreRunE = func(cmd *cobra.Command, positional []string) error {
 		root.PersistentPreRun(cmd, positional)            // Cobra calls only one of the two

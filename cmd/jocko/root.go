@@ -8,8 +8,46 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newRoot builds the command tree. To add a subcommand, add its constructor to a section.
-func newRoot() *cobra.Command {
+// A section is a heading of the root's help, with the constructors of its commands by name.
+type section struct {
+	title    string
+	commands map[string]func() *cobra.Command
+}
+
+// listSections returns the subcommands of the root, except for the help topics.
+func listSections() []section {
+	type commands = map[string]func() *cobra.Command
+	return []section{
+		{"Run a broker", commands{"server": newServer, "dev": newDev, "health": newHealth, "import": newImport}},
+		{"Produce and consume", commands{"produce": newProduce, "consume": newConsume, "perf": newPerf}},
+		{"Manage a cluster", commands{
+			"console": newConsole, "topic": newTopic, "partition": newPartition, "records": newRecords, "schema": newSchema, "group": newGroup,
+			"txn": newTxn, "config": newConfig, "cluster": newCluster, "broker": newBroker, "mirror": newMirror, "apply": newApply, "export": newExport,
+		}},
+		{"Secure a cluster", commands{"security": newSecurity, "user": newUser, "acl": newACL, "quota": newQuota, "token": newToken, "profile": newProfile}},
+		{"Back up and restore", commands{"backup": newBackup, "offline-backup": newOfflineBackup}},
+		{"Plan disk usage", commands{"log-dirs": newLogDirs, "explain": newExplain, "simulate": newSimulate}},
+		{"Troubleshoot and repair", commands{
+			"doctor": newDoctor, "debug": newDebug, "quarantine": newQuarantine, "api-versions": newAPIVersions, "dump-log": newDumpLog,
+			"dump-metadata": newDumpMetadata,
+		}},
+	}
+}
+
+// selectSections returns only the command with which a command line begins, because the flags of all commands take milliseconds to define.
+// If it begins with anything else, the result has all sections.
+func selectSections(args []string) []section {
+	all := listSections()
+	for _, s := range all {
+		if len(args) > 0 && s.commands[args[0]] != nil {
+			return []section{{s.title, map[string]func() *cobra.Command{args[0]: s.commands[args[0]]}}}
+		}
+	}
+	return all
+}
+
+// newRoot builds the part of the command tree that a command line needs, which without arguments is all of it.
+func newRoot(args ...string) *cobra.Command {
 	root := commandGroup("jocko", "A Kafka broker and its tools in one binary")
 	root.Long = `Jocko is a Kafka-compatible broker and its client and admin tools in one binary.
 
@@ -20,14 +58,9 @@ error, 3 the result is incomplete or unknown.`
   jocko topic create orders --partitions 3
   echo hello | jocko produce orders
   jocko consume orders --exit`
-	addSection(root, "Run a broker", newServer(), newDev(), newHealth(), newImport())
-	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
-	addSection(root, "Manage a cluster", newConsole(), newTopic(), newPartition(), newRecords(), newSchema(), newGroup(), newTxn(),
-		newConfig(), newCluster(), newBroker(), newMirror(), newApply(), newExport())
-	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
-	addSection(root, "Back up and restore", newBackup(), newOfflineBackup())
-	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
-	addSection(root, "Troubleshoot and repair", newDoctor(), newDebug(), newQuarantine(), newAPIVersions(), newDumpLog(), newDumpMetadata())
+	for _, s := range selectSections(args) {
+		s.addTo(root)
+	}
 	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newOutputHelp(), newPartitionsHelp(),
 		newDryRunHelp(), newConfirmationHelp(), newFilterHelp(), newMan())
 	addColorFlag(root)
@@ -39,13 +72,13 @@ error, 3 the result is incomplete or unknown.`
 	return root
 }
 
-// addSection adds commands to root under a heading of its help.
-func addSection(root *cobra.Command, title string, commands ...*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-	for _, cmd := range commands {
-		cmd.GroupID = title
+func (s section) addTo(root *cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: s.title, Title: s.title + ":"})
+	for _, newCommand := range s.commands {
+		cmd := newCommand()
+		cmd.GroupID = s.title
+		root.AddCommand(cmd)
 	}
-	root.AddCommand(commands...)
 }
 
 // commandGroup returns a command that only holds subcommands. It prints its help if run without arguments and fails
