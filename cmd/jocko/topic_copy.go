@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -193,9 +191,6 @@ func (c *topicCopy) run(cmd *cobra.Command, args []string) error {
 	deserializer, err := c.find.parseFormats()
 	if err != nil {
 		return err
-	}
-	if os.Getenv("GOGC") == "" { // Most of a copy's heap is buffers of a fixed size, so more frequent collections would save little.
-		defer debug.SetGCPercent(debug.SetGCPercent(200))
 	}
 	ends := copyEnds{topicCopy: c, cmd: cmd}
 	defer ends.close()

@@ -50,7 +50,7 @@ func (f *filler) begin(positions []int64, partitions int) {
 	f.round, f.roundStart, f.place = newRound(partitions), time.Now(), f.copy.state.Placement.newPlacer(partitions)
 	f.keepsPartitions = f.copy.state.Placement.KeepsPartitions // The sender owns the state later.
 	f.round.reset(positions)
-	f.packed = newPackedRound()
+	f.packed = new(packedRound)
 }
 
 // Write fails if the target would reject, misread or delete the record, and with the error of an earlier round.

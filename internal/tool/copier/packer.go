@@ -23,10 +23,6 @@ type packedRound struct {
 	memory          []byte // of the batches without compression; a later round uses it again
 }
 
-func newPackedRound() *packedRound {
-	return &packedRound{memory: make([]byte, 0, roundBytes+maxBatchBytes)}
-}
-
 // packer turns rounds into batches. The same records give batches with the same boundaries, so a broker recognizes a batch that an earlier
 // run has sent. If that run has sent a whole batch of the source instead, the broker rejects the later of the two as out of order.
 type packer struct {
@@ -60,6 +56,9 @@ func (p *packer) pack(ctx context.Context, r *round, packed *packedRound) (err e
 				return err
 			}
 		}
+	}
+	if needed := len(r.fields) + r.count*entryOverhead + p.partitions*record.HeaderSize; needed > cap(packed.memory) {
+		packed.memory = make([]byte, 0, needed+needed/8) // Later rounds have about the same size.
 	}
 	r.sort()
 	packed.plan, packed.queues = new(*p.producer), make(map[int32][]record.Batch)

@@ -42,7 +42,7 @@ type entry struct {
 }
 
 func newRound(partitions int) *round {
-	return &round{fields: make([]byte, 0, roundBytes+maxBatchBytes), entries: make([][]entry, partitions)}
+	return &round{fields: make([]byte, 0, firstRoundBytes+maxBatchBytes), entries: make([][]entry, partitions)}
 }
 
 // reset empties the round, which then begins at the given positions.
@@ -59,6 +59,9 @@ func (r *round) reset(positions []int64) {
 
 func (r *round) add(partition int32, timestamp int64, source *records.Record) {
 	from := len(r.fields)
+	if from > firstRoundBytes && cap(r.fields) < roundBytes { // append would copy the fields several times
+		r.fields = slices.Grow(r.fields, roundBytes+maxBatchBytes-from)
+	}
 	r.fields = source.AppendFields(r.fields)
 	entries := r.entries[partition]
 	if len(entries) == cap(entries) { // append would grow a large slice in small steps

@@ -25,7 +25,7 @@ func (s *sender) claim() error { return s.store.save(s.ctx, s.state, false) }
 
 func (s *sender) start() {
 	s.rounds, s.free = make(chan *packedRound), make(chan *packedRound, 2)
-	s.free <- newPackedRound()
+	s.free <- new(packedRound)
 	go func() {
 		defer close(s.free)
 		for r := range s.rounds {
