@@ -24,6 +24,7 @@ import (
 // newServer returns the command that runs a broker.
 func newServer() *cobra.Command {
 	var flags serverFlags
+	var isCheck bool
 	cmd := &cobra.Command{
 		Use:   "server [FILE]",
 		Short: "Run a broker",
@@ -50,6 +51,10 @@ on the same host each need their own --port and --data.
 When the broker is ready, it prints its advertised addresses and a summary of its data. It logs to
 standard error; with --log-format json it prints nothing else.
 
+--check prints the errors and warnings of a start, and exits with 0 if there is no error. It reads the
+configuration, the files that it names, and the data directories, and may run beside the broker. It
+does not test whether the ports are free, the directories writable or the other nodes reachable.
+
 SIGINT, SIGTERM and SIGHUP start a clean shutdown. A further SIGINT or SIGTERM exits immediately;
 no acknowledged data is lost, and the next start runs log recovery.
 
@@ -59,6 +64,7 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
   jocko server --port 0 --data /tmp/try
   jocko server --retain 85%
   jocko server server.properties --log-format json
+  jocko server server.properties --check
   jocko server --port 9192 --data /tmp/second --join 127.0.0.1 --bootstrap-expect 3`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,10 +73,14 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
 				return err
 			}
 			s := newServerRun(loaded.Static, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			if isCheck {
+				return explainStartError(s.check(cmd.Context(), loaded))
+			}
 			return explainStartError(s.run(cmd.Context(), loaded))
 		},
 	}
 	flags.add(cmd)
+	cmd.Flags().BoolVar(&isCheck, "check", false, "print what a start would report, and exit without changing a file or opening a port")
 	return cmd
 }
 
@@ -152,6 +162,18 @@ func newServerRun(static config.Map, out, log io.Writer) *serverRun {
 func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	s.logger.Info("broker starting", "version", buildVersion().Version, "commit",
 		buildVersion().Commit)
+	env, err := s.prepare(loaded)
+	if err != nil {
+		return err
+	}
+	if loaded.ZooKeeper != nil {
+		return loaded.ZooKeeper.RunAlone(ctx, s.logger, func(ctx context.Context) error { return s.runNode(ctx, env) })
+	}
+	return s.runNode(ctx, env)
+}
+
+// prepare logs what is notable about a configuration, and returns the environment of its node. It fails like loadDeclared.
+func (s *serverRun) prepare(loaded kafkaenv.Result) (node.Env, error) {
 	for _, notice := range loaded.Notices {
 		s.logNotice(notice)
 	}
@@ -162,13 +184,8 @@ func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
 	env := node.Env{FirstUsers: loaded.Users, IsLocal: isLocalHost, InImage: isInImage()}
-	if err := s.addProvisioner(&env, loaded); err != nil {
-		return err
-	}
-	if loaded.ZooKeeper != nil {
-		return loaded.ZooKeeper.RunAlone(ctx, s.logger, func(ctx context.Context) error { return s.runNode(ctx, env) })
-	}
-	return s.runNode(ctx, env)
+	err := s.addProvisioner(&env, loaded)
+	return env, err
 }
 
 // addProvisioner makes a node apply the declared resources, if there are any. It fails like loadDeclared.

@@ -22,6 +22,50 @@ func (s *serverRun) reportReady(n *node.Node) {
 		"admin", n.AdminAddr(), "dirs", strings.Join(r.Dirs, ","), "partitions", r.Partitions,
 		"bytes", r.Bytes, "recovered", !r.Clean && !r.AllNew && r.Partitions > 0, "disk_ceiling_percent", r.Ceiling,
 		"cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
+	warnings := s.warnOfExposure(r)
+	var b strings.Builder
+	fmt.Fprintf(&b, "Jocko %s is ready after %.1f s.\n", buildVersion().Version, took.Seconds())
+	b.WriteString(describeServices(r, describeLogs(r)))
+	if admin := n.AdminAddr(); admin != "" {
+		scheme := adminScheme(r)
+		fmt.Fprintf(&b, "  console  %s\n", s.console.Describe(scheme, admin))
+		fmt.Fprintf(&b, "  admin    %s://%s/metrics\n", scheme, admin)
+	}
+	fmt.Fprintf(&b, "  cluster  %s\n", n.ClusterID())
+	if r.Cluster != "" {
+		fmt.Fprintf(&b, "  node     %d, one of %d; inter-node address %s\n", r.Node, r.Nodes,
+			r.Cluster)
+	}
+	b.WriteString(warnings)
+	if len(r.LostTopics) > 0 && len(r.Offline) == 0 {
+		fmt.Fprintf(&b, "Warning: partitions of %s are offline, because their files are missing or corrupt.\n"+
+			"Check that all disks are mounted.\n"+
+			"If the files cannot be restored, the next command shows what is lost and offers to continue without it.\n",
+			client.Plural(int64(len(r.LostTopics)), "topic"))
+	}
+	fmt.Fprintf(&b, "Next: %s\n", nextCommand(r))
+	fmt.Fprint(s.out, b.String())
+}
+
+// describeServices returns the lines of the banner that are known before a start. logs describes what the directories hold.
+func describeServices(r node.Report, logs string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "  clients  %s\n", cmp.Or(advertisedAddrs(r.Listeners), "none: this node is a dedicated controller"))
+	fmt.Fprintf(&b, "  data     %s: %s\n", absolutePaths(r.Dirs), logs)
+	for _, dir := range r.Offline {
+		fmt.Fprintf(&b, "           %s is offline: see the log\n", dir)
+	}
+	if r.Role != config.ControllerOnly {
+		fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
+	}
+	if r.SchemaRegistry != nil {
+		fmt.Fprintf(&b, "  schemas  %s\n", r.SchemaRegistry.Advertised)
+	}
+	return b.String()
+}
+
+// warnOfExposure logs the listeners that other hosts can reach without protection, and returns the same as lines of the banner.
+func (s *serverRun) warnOfExposure(r node.Report) string {
 	endpoints := slices.Clone(r.Listeners)
 	if r.SchemaRegistry != nil {
 		endpoints = append(endpoints, *r.SchemaRegistry)
@@ -36,28 +80,6 @@ func (s *serverRun) reportReady(n *node.Node) {
 			"listeners", exposed)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Jocko %s is ready after %.1f s.\n", buildVersion().Version, took.Seconds())
-	fmt.Fprintf(&b, "  clients  %s\n", cmp.Or(advertisedAddrs(r.Listeners), "none: this node is a dedicated controller"))
-	fmt.Fprintf(&b, "  data     %s: %s\n", absolutePaths(r.Dirs), describeLogs(r))
-	for _, dir := range r.Offline {
-		fmt.Fprintf(&b, "           %s is offline: see the log\n", dir)
-	}
-	if r.Role != config.ControllerOnly {
-		fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
-	}
-	if r.SchemaRegistry != nil {
-		fmt.Fprintf(&b, "  schemas  %s\n", r.SchemaRegistry.Advertised)
-	}
-	if admin := n.AdminAddr(); admin != "" {
-		scheme := adminScheme(r)
-		fmt.Fprintf(&b, "  console  %s\n", s.console.Describe(scheme, admin))
-		fmt.Fprintf(&b, "  admin    %s://%s/metrics\n", scheme, admin)
-	}
-	fmt.Fprintf(&b, "  cluster  %s\n", n.ClusterID())
-	if r.Cluster != "" {
-		fmt.Fprintf(&b, "  node     %d, one of %d; inter-node address %s\n", r.Node, r.Nodes,
-			r.Cluster)
-	}
 	if exposed != "" {
 		fmt.Fprintf(&b, "Warning: any client that can reach %s can read, write and delete all data. "+
 			"Enable TLS and authentication before production use.\n", exposed)
@@ -65,14 +87,7 @@ func (s *serverRun) reportReady(n *node.Node) {
 	if unencrypted != "" {
 		fmt.Fprintf(&b, "Warning: traffic to %s is not encrypted.\n", unencrypted)
 	}
-	if len(r.LostTopics) > 0 && len(r.Offline) == 0 {
-		fmt.Fprintf(&b, "Warning: partitions of %s are offline, because their files are missing or corrupt.\n"+
-			"Check that all disks are mounted.\n"+
-			"If the files cannot be restored, the next command shows what is lost and offers to continue without it.\n",
-			client.Plural(int64(len(r.LostTopics)), "topic"))
-	}
-	fmt.Fprintf(&b, "Next: %s\n", nextCommand(r))
-	fmt.Fprint(s.out, b.String())
+	return b.String()
 }
 
 func adminScheme(r node.Report) string {

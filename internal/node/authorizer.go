@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 )
@@ -15,8 +16,8 @@ func newAuthorizer(cfg config.Lookup) (*acl.Authorizer, error) {
 }
 
 // logAuthorizerProblems warns about a configuration that is valid but probably unintended.
-func (n *Node) logAuthorizerProblems() {
-	switch acls := n.store.Image().ACLCount(); {
+func (n *Node) logAuthorizerProblems(img *metadata.Image) {
+	switch acls := img.ACLCount(); {
 	case n.role == config.ControllerOnly: // brokers authorize the requests that they forward
 	case n.authorizer == nil && acls > 0:
 		n.env.Logger.Warn("cluster has ACLs, but this broker has no authorizer and allows everything", "acls", acls)

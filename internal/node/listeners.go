@@ -55,7 +55,7 @@ func (n *Node) addIPv6Loopback(bound net.Addr, add func(addr string) error) {
 func (n *Node) advertised() ([]metadata.Listener, error) {
 	out := make([]metadata.Listener, len(n.endpoints.Advertised))
 	for i, e := range n.endpoints.Advertised {
-		if e.Port == 0 {
+		if e.Port == 0 && n.server != nil { // CheckStart binds no port.
 			_, port, err := net.SplitHostPort(n.server.Addr(e.Name).String())
 			if err != nil {
 				return nil, err

@@ -14,10 +14,9 @@ import (
 // A node's registration remembers the configs that protect records and restrict access. They therefore survive the loss of its
 // disks, and a new node can read those of the others while they are down.
 
-// checkProtections rejects a configuration that omits a protection of this node's previous run. It must be called with current
+// checkProtections rejects a configuration that omits a protection of this node's previous run. A start must call it with current
 // metadata, and before the node registers.
-func (n *Node) checkProtections() error {
-	img := n.store.Image()
+func (n *Node) checkProtections(img *metadata.Image) error {
 	last := img.Broker(n.store.Self())
 	if last != nil {
 		remembered, _ := last.ProtectiveValues()
@@ -28,14 +27,13 @@ func (n *Node) checkProtections() error {
 	if last != nil && !n.isEmptyBroker() {
 		return nil // During a rolling change, the others may already have a line that this node is yet to get.
 	}
-	return n.checkProtectionsOfCluster()
+	return n.checkProtectionsOfCluster(img)
 }
 
 func (n *Node) isEmptyBroker() bool { return n.startedEmpty && n.role != config.ControllerOnly }
 
 // checkProtectionsOfCluster rejects a configuration that omits a protection which all other nodes of its kind have, as far as they say.
-func (n *Node) checkProtectionsOfCluster() error {
-	img := n.store.Image()
+func (n *Node) checkProtectionsOfCluster(img *metadata.Image) error {
 	cfg := n.brokerConfig(img)
 	var common []config.LostProtection
 	isFirst := true

@@ -67,12 +67,22 @@ func (n *Node) Report() Report {
 		r.Cluster, r.Nodes = n.peers.self.Address, n.peers.nodeCount()
 	}
 	r.AdminTLS = n.certs.admin != nil
+	r.Listeners = n.reportListeners()
+	for i, l := range r.Listeners {
+		r.Listeners[i].Addr = n.server.Addr(l.Name).String()
+	}
+	r.SchemaRegistry = n.reportRegistry(r.Listeners)
+	return r
+}
+
+// reportListeners omits the bound addresses.
+func (n *Node) reportListeners() (reports []ListenerReport) {
 	authorizes := n.authorizer != nil
 	advertised, err := n.advertised()
 	for i, e := range n.endpoints.Listen {
 		l := ListenerReport{Name: e.Name, Host: e.Host, Protocol: e.Protocol}
 		s := n.certs.byName[e.Name]
-		l.Addr, l.TLS = n.server.Addr(e.Name).String(), s
+		l.TLS = s
 		if e.Protocol.UsesSASL() {
 			l.Mechanisms = n.sasl.servers[e.Name].Names()
 		}
@@ -81,8 +91,7 @@ func (n *Node) Report() Report {
 			at := advertised[i]
 			l.Advertised = net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port)))
 		}
-		r.Listeners = append(r.Listeners, l)
+		reports = append(reports, l)
 	}
-	r.SchemaRegistry = n.reportRegistry(r.Listeners)
-	return r
+	return reports
 }

@@ -30,25 +30,12 @@ type registryEndpoint struct {
 
 // bindRegistry reserves the schema registry's address, if it is enabled.
 func (n *Node) bindRegistry(comps *components) error {
-	addr := config.SchemaRegistryListener.In(n.static)
-	if addr == "" || n.role == config.ControllerOnly {
-		return nil
-	}
-	index, err := n.selectRegistryListener()
-	if err != nil {
+	index, addr, err := n.findRegistryAddress()
+	if addr == "" {
 		return err
 	}
+	host, _, _ := net.SplitHostPort(addr)
 	listener := n.endpoints.Listen[index]
-	if n.hasOnlyKerberos(listener) {
-		n.env.Logger.Warn("schema registry accepts no HTTP login, because its listener enables only GSSAPI", "listener", listener.Name)
-	}
-	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
-		addr = net.JoinHostPort(listener.Host, addr)
-	}
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return fmt.Errorf("%s: %q is neither a port nor host:port", config.SchemaRegistryListener.Name, addr)
-	}
 	security := registry.Security{SASL: n.sasl.servers[listener.Name], TLS: n.certs.byName[listener.Name]}
 	handler := sync.OnceValue(func() http.Handler { return n.registry.Handler(security, n.newHostRule()) }) // the registry is created later
 	opt := ops.Options{
@@ -71,6 +58,29 @@ func (n *Node) bindRegistry(comps *components) error {
 		return nil
 	})
 	return nil
+}
+
+// findRegistryAddress returns the listener whose security the registry has, and the address to bind. That is "" without a registry.
+func (n *Node) findRegistryAddress() (listenerIndex int, addr string, _ error) {
+	addr = config.SchemaRegistryListener.In(n.static)
+	if addr == "" || n.role == config.ControllerOnly {
+		return 0, "", nil
+	}
+	index, err := n.selectRegistryListener()
+	if err != nil {
+		return 0, "", err
+	}
+	listener := n.endpoints.Listen[index]
+	if n.hasOnlyKerberos(listener) {
+		n.env.Logger.Warn("schema registry accepts no HTTP login, because its listener enables only GSSAPI", "listener", listener.Name)
+	}
+	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
+		addr = net.JoinHostPort(listener.Host, addr)
+	}
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		return 0, "", fmt.Errorf("%s: %q is neither a port nor host:port", config.SchemaRegistryListener.Name, addr)
+	}
+	return index, addr, nil
 }
 
 // selectRegistryListener returns the index of the listener whose security the registry has. The default is the first of
@@ -131,14 +141,21 @@ func (n *Node) reportRegistry(listeners []ListenerReport) *ListenerReport {
 	if e == nil {
 		return nil
 	}
-	report := listeners[e.listener]
-	report.Host = e.host
+	_, port, _ := net.SplitHostPort(e.Addr().String())
+	report := describeRegistry(listeners[e.listener], net.JoinHostPort(e.host, port))
 	report.Addr = e.Addr().String()
+	return report
+}
+
+// describeRegistry returns the report of a registry that is bound to addr, and has the security of a listener.
+func describeRegistry(listener ListenerReport, addr string) *ListenerReport {
+	report := listener
+	boundHost, port, _ := net.SplitHostPort(addr)
+	report.Host = boundHost
 	host, _, _ := net.SplitHostPort(report.Advertised)
-	if ip := net.ParseIP(e.host); e.host != "" && !ip.IsUnspecified() {
-		host = e.host
+	if ip := net.ParseIP(boundHost); boundHost != "" && !ip.IsUnspecified() {
+		host = boundHost
 	}
-	_, port, _ := net.SplitHostPort(report.Addr)
 	scheme := "http://"
 	if report.TLS != nil {
 		scheme = "https://"

@@ -78,7 +78,7 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.holdRetentionAfterLoss(ctx); err != nil {
 		return err
 	}
-	if err := n.checkProtections(); err != nil {
+	if err := n.checkProtections(n.store.Image()); err != nil {
 		return err
 	}
 	if err := n.finishImport(); err != nil {
@@ -330,7 +330,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		}
 		n.peers.awaitBootstrapBrokers(ctx)
 		if n.isEmptyBroker() { // It may have been the first node of a new cluster to register.
-			if err := n.checkProtectionsOfCluster(); err != nil {
+			if err := n.checkProtectionsOfCluster(n.store.Image()); err != nil {
 				return err
 			}
 		}
@@ -350,7 +350,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if err := n.loadDynamicCertificates(n.store.Image()); err != nil {
 		return err
 	}
-	n.logAuthorizerProblems()
+	n.logAuthorizerProblems(n.store.Image())
 	n.updateOverrides(ctx) // a name in a dynamic config must not keep the broker from starting
 	comps.add("connection limit overrides", n.watchOverrides, nil)
 	comps.add("schema registry", n.registry.Run, nil) // declared resources include schemas
