@@ -27,18 +27,24 @@ type applyCommand struct {
 	format       outputFormat
 	consent      consent
 	setPasswords bool
+	check, prune bool
 }
 
 func newApply() *cobra.Command {
 	var a applyCommand
 	cmd := &cobra.Command{
-		Use:   "apply FILE",
+		Use:   "apply PATH",
 		Short: "Create and alter the topics, schemas, users, ACLs and quotas of a file",
-		Long: `Create and alter resources so that the cluster matches a YAML file, and print the changes. The
-command deletes no resource. If a change would delete records, as a shorter retention does, or add
-partitions to a compacted topic that has records, the command prompts. A script then needs --yes. The
-cluster validates all changes before the first change is made. If FILE is -, the command reads
-standard input.
+		Long: `Create and alter resources so that the cluster matches a YAML file, and print the changes. PATH is a
+file, - for standard input, or a directory whose .yaml and .yml files are read as one. If a change
+would delete records, as a shorter retention does, or add partitions to a compacted topic that has
+records, the command prompts. A script then needs --yes. The cluster validates all changes before the
+first change is made.
+
+The command also lists, after a ?, the topics, configs, users, ACLs and quotas that the files do not
+declare. --check changes nothing, and exits with 4 if the cluster differs in either direction.
+--prune removes the undeclared configs, ACLs and quotas, after a prompt or with --yes. It never
+deletes a topic or a user, or an ACL on which your own access may depend.
 
   topics:
     - name: orders
@@ -72,12 +78,18 @@ the password anyway.
 --timeout applies to each request.`,
 		Example: `  jocko apply cluster.yaml --dry-run
   jocko apply cluster.yaml
+  jocko apply cluster/ --check
+  jocko apply cluster/ --prune
   jocko export --bootstrap kafka:9092 | jocko apply -`,
-		Args: cobra.MatchAll(requireArgs("FILE"), maxArgs(1)),
+		Args: cobra.MatchAll(requireArgs("PATH"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
 	}
 	cmd.Flags().BoolVar(&a.setPasswords, "set-passwords", false, "set all passwords without comparing them")
+	cmd.Flags().BoolVar(&a.check, "check", false, "change nothing, and exit with 4 if the cluster differs from the files")
+	cmd.Flags().BoolVar(&a.prune, "prune", false, "also remove the undeclared configs, ACLs and quotas")
 	a.consent.addFlags(cmd)
+	cmd.MarkFlagsMutuallyExclusive("check", "prune")
+	cmd.MarkFlagsMutuallyExclusive("check", "set-passwords")
 	a.conn.addFlags(cmd)
 	a.registry.register(cmd)
 	a.format.addFlag(cmd)
@@ -88,7 +100,12 @@ the password anyway.
 type applyResult struct {
 	Result  string            `json:"result"` // applied or planned
 	Changes []declared.Change `json:"changes"`
-	Notes   []string          `json:"notes,omitempty"` // what was skipped because of a mirror
+	// Undeclared is what the cluster has and the files omit, except for what Changes removes.
+	Undeclared []declared.Change `json:"undeclared"`
+	Conflicts  []string          `json:"conflicts,omitempty"` // with --check, the differences that the command cannot remove
+	Notes      []string          `json:"notes,omitempty"`     // what was skipped, and why
+
+	listsAll bool // print every undeclared resource
 }
 
 func (a *applyCommand) run(cmd *cobra.Command, path string) error {
@@ -106,11 +123,12 @@ func (a *applyCommand) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	result := applyResult{Result: resultOf(a.consent.dryRun, "applied"), Changes: []declared.Change{}}
+	result := applyResult{Result: resultOf(a.consent.dryRun || a.check, "applied"), Changes: []declared.Change{}, listsAll: a.check}
 	copies := declared.NewCopies()
-	if len(resources.Topics) > 0 || resources.UsesRegistry() {
-		listed, _ := client.ListMirroredTopics(cmd.Context(), adm) // after a failure, rejections reveal the copies
-		maps.Copy(copies.Mirrored, listed)
+	listed, _ := client.ListMirroredTopics(cmd.Context(), adm) // after a failure, rejections reveal the copies
+	maps.Copy(copies.Mirrored, listed)
+	if a.check {
+		return a.checkDrift(cmd, adm, registry, resources, copies, result)
 	}
 	// A broker's metadata can lag behind the controller's, and another client can create the same topics.
 	for began := time.Now(); ; time.Sleep(replanDelay) {
@@ -149,15 +167,18 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 	if err != nil {
 		return err
 	}
-	result.Notes = plan.Notes
+	undeclared := declared.FindUndeclared(ctx, adm, resources, copies)
+	if a.prune {
+		if err := plan.AddRemovals(ctx, resources, undeclared); err != nil {
+			return fmt.Errorf("the file was not applied: %w", err)
+		}
+	}
+	result.Undeclared, result.Notes = undeclared.List(), append(plan.Notes, undeclared.DescribeUnread()...)
 	changes, err := plan.Validate(ctx)
 	if err := errors.Join(append(plan.Conflicts, err)...); err != nil {
 		return fmt.Errorf("the file was not applied:\n%w", err)
 	}
-	if len(plan.Uncompared) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
-			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
-	}
+	warnOfUncompared(cmd, plan)
 	describeLoss := func(w io.Writer) (string, error) {
 		return describeRiskyChanges(ctx, adm, w, changes, isInScript(cmd)), nil
 	}
@@ -174,17 +195,56 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 	return nil
 }
 
-// describeRiskyChanges writes the changes that have a warning, and returns the prompt, or "" if there are none. It ignores new
-// partitions of a topic that has no records now and, with skipEmpty, the other changes of such a topic too.
+func warnOfUncompared(cmd *cobra.Command, plan *declared.Plan) {
+	if len(plan.Uncompared) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this listener has no SCRAM login with which to compare the passwords of %s. "+
+			"If they have changed, add --set-passwords.\n", strings.Join(plan.Uncompared, ", "))
+	}
+}
+
+// driftError is the failure of apply --check for a cluster that differs from its files.
+type driftError struct{ error }
+
+// checkDrift prints the differences. It does not have the cluster validate them, so it needs no permission to change anything.
+func (a *applyCommand) checkDrift(cmd *cobra.Command, adm client.Client, registry *schemaregistry.Client, resources *declared.Resources,
+	copies declared.Copies, result applyResult,
+) error {
+	plan, err := declared.NewPlan(cmd.Context(), adm, registry, resources, declared.CompareByLogin(adm), copies)
+	if err != nil {
+		return err
+	}
+	warnOfUncompared(cmd, plan)
+	undeclared := declared.FindUndeclared(cmd.Context(), adm, resources, copies)
+	result.Changes, result.Undeclared = append(result.Changes, plan.Changes()...), undeclared.List()
+	result.Notes = append(plan.Notes, undeclared.DescribeUnread()...)
+	for _, conflict := range plan.Conflicts {
+		result.Conflicts = append(result.Conflicts, conflict.Error())
+	}
+	if err := printResult(cmd.OutOrStdout(), a.format, result, printApplyResult); err != nil && !isClosedPipe(err) {
+		return err
+	}
+	switch differences := len(result.Changes) + len(result.Undeclared) + len(result.Conflicts); {
+	case differences > 0:
+		return &driftError{fmt.Errorf("the cluster has %s from the files", count(differences, "difference"))}
+	case len(undeclared.Unread) > 0:
+		return &unknownError{errors.New("no drift was found, but not everything could be compared")}
+	}
+	return nil
+}
+
+// describeRiskyChanges writes the removals and the changes that have a warning, and returns the prompt, or "" if there are none. It
+// ignores new partitions of a topic that has no records now and, with skipEmpty, the other warnings for such a topic too.
 func describeRiskyChanges(ctx context.Context, adm client.Client, w io.Writer, changes []declared.Change, skipEmpty bool) (prompt string) {
-	risky := slices.DeleteFunc(slices.Clone(changes), func(c declared.Change) bool { return c.Warning == "" })
+	risky := slices.DeleteFunc(slices.Clone(changes), func(c declared.Change) bool { return c.Warning == "" && c.Action != declared.Remove })
 	var topics []string
 	for _, c := range risky {
-		topics = append(topics, c.Name)
+		if c.Action != declared.Remove {
+			topics = append(topics, c.Name)
+		}
 	}
 	withRecords := client.TopicsWithRecords(ctx, adm, topics)
 	for _, c := range risky {
-		if slices.Contains(withRecords, c.Name) || !skipEmpty && !c.AddsPartitions() {
+		if c.Action == declared.Remove || slices.Contains(withRecords, c.Name) || !skipEmpty && !c.AddsPartitions() {
 			fmt.Fprintln(w, escapeLine(c.String()))
 			prompt = "Apply the file, and accept these irreversible changes?"
 		}
@@ -192,10 +252,23 @@ func describeRiskyChanges(ctx context.Context, adm client.Client, w io.Writer, c
 	return prompt
 }
 
+// listedUndeclared keeps the changes visible if a file declares only a part of a cluster.
+const listedUndeclared = 20
+
 func printApplyResult(out io.Writer, r applyResult) error {
 	var text strings.Builder
 	for _, c := range r.Changes {
 		fmt.Fprintln(&text, escapeLine(c.String()))
+	}
+	for _, conflict := range r.Conflicts {
+		fmt.Fprintln(&text, "!", escapeLine(conflict))
+	}
+	for i, c := range r.Undeclared {
+		if i == listedUndeclared && !r.listsAll {
+			fmt.Fprintf(&text, "? and %d more undeclared, which --check lists\n", len(r.Undeclared)-i)
+			break
+		}
+		fmt.Fprintln(&text, escapeLine(c.String()), "(undeclared)")
 	}
 	for _, note := range r.Notes {
 		fmt.Fprintln(&text, "Note:", escapeLine(note))
@@ -205,8 +278,15 @@ func printApplyResult(out io.Writer, r applyResult) error {
 	return err
 }
 
-// readDeclared reads a file of declared resources, or stdin if path is "-".
+// readDeclared reads a file or a directory of declared resources, or stdin if path is "-".
 func readDeclared(path string, stdin io.Reader) (*declared.Resources, error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() && path != "-" {
+		resources, err := declared.ParseDirectory(path, os.Environ())
+		if err != nil {
+			return nil, fmt.Errorf("the directory %s is invalid:\n%w", path, err)
+		}
+		return resources, nil
+	}
 	text, err := readFileOrStdin(path, stdin)
 	if err != nil {
 		return nil, err
@@ -220,47 +300,4 @@ func readDeclared(path string, stdin io.Reader) (*declared.Resources, error) {
 		return nil, fmt.Errorf("%s is invalid:\n%w", path, err)
 	}
 	return resources, nil
-}
-
-func newExport() *cobra.Command {
-	var conn connection
-	var registryFlags schemaRegistryFlags
-	cmd := &cobra.Command{
-		Use:   "export",
-		Short: "Write a cluster's topics, schemas, users, ACLs and quotas as a file for jocko apply",
-		Long: `Write the topics, schemas, users, ACLs and quotas of any Kafka cluster to standard output, in the
-format of jocko apply. The output omits internal topics, inherited configs, and passwords, which no
-cluster reveals.
-
-If the cluster does not list one of these kinds of resource, or has an ACL that can never match, the
-command writes the rest, names what is missing, and exits with 3.`,
-		Example: "  jocko export > cluster.yaml",
-		Args:    maxArgs(0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			wire, err := conn.open(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer wire.Close()
-			adm := client.Wrap(wire)
-			registry, err := registryFlags.forCluster(adm)
-			if err != nil {
-				return err
-			}
-			file, missing := declared.Export(cmd.Context(), adm, registry)
-			return printExport(cmd, file, missing)
-		},
-	}
-	conn.addFlags(cmd)
-	registryFlags.register(cmd)
-	return cmd
-}
-
-// printExport prints a file, and then reports what it lacks.
-func printExport(cmd *cobra.Command, file declared.File, missing error) error {
-	useExactOutput(cmd)
-	if _, err := cmd.OutOrStdout().Write(file.Encode()); err != nil || missing == nil {
-		return err
-	}
-	return &unknownError{missing}
 }

@@ -41,6 +41,7 @@ These commands prompt on a terminal, and need --yes in a script:
                 --yes only if the node has the only complete copy of a partition
   Restores      backup restore, if it replaces a topic or has --ignore-space; backup abandon
   Trims         records trim, if --before is a time in the future
+  Pruning       apply --prune, if it removes anything
 
 These commands prompt on a terminal, and run in a script:
 

@@ -48,6 +48,9 @@ func describeFailure(cmd *cobra.Command, err error) failure {
 	if errors.As(err, new(*unknownError)) {
 		f.ExitCode = exitUnknown
 	}
+	if errors.As(err, new(*driftError)) {
+		f.ExitCode = exitDrift
+	}
 	err = client.FlattenShardErrors(err) // they do not expose their causes to errors.As
 	f.Hint = hintFor(err)
 	if cmd.Name() == "produce" && errors.Is(err, kerr.PolicyViolation) { // kgo drops the broker's message

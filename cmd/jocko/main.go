@@ -5,7 +5,7 @@
 //
 // A command takes its streams from cobra (InOrStdin, OutOrStdout, ErrOrStderr) and its lifetime from the context. Results go to
 // stdout and diagnostics to stderr. The exit code is 0 on success, 1 on failure, 2 for a usage error and 3 for a result that is
-// incomplete or unknown.
+// incomplete or unknown. apply --check exits with 4 for drift.
 package main
 
 import (
@@ -27,6 +27,8 @@ const (
 	exitUsage = 2
 	// exitUnknown is the status of a command that could not examine everything. Nagios plugins use the same one.
 	exitUnknown = 3
+	// exitDrift is the status of apply --check for a cluster that differs from its files.
+	exitDrift = 4
 	// exitHangUp is the shell's status for a process killed by SIGHUP. Kafka's broker also exits with it, after a
 	// clean shutdown.
 	exitHangUp = 128 + 1

@@ -4,11 +4,17 @@ import (
 	"fmt"
 	"hash/crc32"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/declared"
+	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/tier"
 )
@@ -82,9 +88,10 @@ func TestAddTopicList(t *testing.T) {
 }
 
 // connect returns a client of three new brokers.
-func connect(tb testing.TB) client.Client {
+func connect(tb testing.TB, opts ...kgo.Opt) client.Client {
 	cluster := jockotest.StartCluster(tb, 3, jockotest.Authorizer("User:ANONYMOUS"))
-	adm, err := client.Open(tb.Context(), client.Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "jocko-test", Version: "1"})
+	opts = append(opts, kgo.Dialer(cluster.Dial))
+	adm, err := client.Open(tb.Context(), client.Options{Seeds: cluster.Addrs(), Timeout: time.Minute, Name: "jocko-test", Version: "1"}, opts...)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -126,6 +133,50 @@ func TestApplyInSeveralRequests(t *testing.T) {
 	}
 	if changes := applyMany(t, adm, 450); changes != 0 {
 		t.Errorf("the second apply made %d changes", changes)
+	}
+}
+
+// requestCounter omits the requests with which kgo opens connections and refreshes its metadata on its own schedule.
+type requestCounter struct{ atomic.Int64 }
+
+func (c *requestCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key != kmsg.ApiVersions.Int16() && key != kmsg.Metadata.Int16() {
+		c.Add(1)
+	}
+}
+
+// The clock is simulated, because the client repeats a slow request on another broker.
+func TestDriftCheckOfManyTopicsNeedsNoMoreRequests(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, compareRequestCounts)
+}
+
+func compareRequestCounts(t *testing.T) {
+	requests := new(requestCounter)
+	adm := connect(t, kgo.WithHooks(requests))
+	countRequests := func(topics int) int64 {
+		applyMany(t, adm, topics)
+		exported, err := declared.Export(t.Context(), adm, schemaregistry.ForCluster(adm), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resources, err := declared.Parse(exported.Encode(), "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		requests.Store(0)
+		plan, err := declared.NewPlan(t.Context(), adm, nil, resources, declared.CompareByLogin(adm), declared.NewCopies())
+		if err != nil {
+			t.Fatal(err)
+		}
+		u := declared.FindUndeclared(t.Context(), adm, resources, declared.NewCopies())
+		if len(resources.Topics) != topics || len(plan.Changes())+len(u.List())+len(u.Unread) > 0 {
+			t.Errorf("the export of %d topics differs from its cluster: %v, %v, %v", len(resources.Topics), plan.Changes(), u.List(), u.Unread)
+		}
+		return requests.Load()
+	}
+	if few, many := countRequests(30), countRequests(3000); few != many {
+		t.Errorf("30 topics take %d requests, and 3,000 take %d", few, many)
 	}
 }
 

@@ -23,8 +23,10 @@ import (
 
 // Export returns the file that declares a cluster's resources, without internal topics and passwords. The file is valid
 // despite an error, which names what it lacks: managed services often hide some kinds of resources.
-func Export(ctx context.Context, adm client.Client, registry *schemaregistry.Client) (File, error) {
-	var f File
+//
+// With patterns for topics, the file has only those topics, their subjects and their ACLs, and says so.
+func Export(ctx context.Context, adm client.Client, registry *schemaregistry.Client, topicPatterns []string) (File, error) {
+	f := File{Scope: Scope{OnlyTopics: topicPatterns}}
 	var errs []error
 	readSchemas := func(ctx context.Context, _ client.Client) error { return f.readSchemas(ctx, registry) }
 	for _, section := range []struct {
@@ -79,6 +81,7 @@ func (f *File) readTopics(ctx context.Context, adm client.Client) error {
 	if err != nil {
 		return err
 	}
+	topics = slices.DeleteFunc(topics, func(t client.TopicSummary) bool { return !f.hasTopic(t.Topic) })
 	var names []string
 	for _, t := range topics {
 		names = append(names, t.Topic)
@@ -96,6 +99,9 @@ func (f *File) readTopics(ctx context.Context, adm client.Client) error {
 }
 
 func (f *File) readUsers(ctx context.Context, adm client.Client) error {
+	if !f.isWholeCluster() {
+		return nil
+	}
 	users, err := client.ListUsers(ctx, adm)
 	for _, u := range users {
 		f.Users = append(f.Users, User{Name: u.User})
@@ -108,7 +114,7 @@ func (f *File) readACLs(ctx context.Context, adm client.Client) error {
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil
 	}
-	return errors.Join(err, f.addACLs(acls))
+	return errors.Join(err, f.addACLs(slices.DeleteFunc(acls, func(a acl.ACL) bool { return !f.hasACL(a) })))
 }
 
 func (f *File) addACLs(acls []acl.ACL) (err error) {
@@ -146,6 +152,9 @@ func newACLEntry(a acl.ACL) ACL {
 }
 
 func (f *File) readQuotas(ctx context.Context, adm client.Client) error {
+	if !f.isWholeCluster() {
+		return nil
+	}
 	described, err := adm.DescribeClientQuotas(ctx, false, nil)
 	f.addQuotas(described)
 	return err

@@ -1,8 +1,8 @@
 // Package declared makes a Kafka cluster have the topics, schemas, users, ACLs and quotas that a YAML file declares, and
 // writes that file from a cluster. It uses only the Kafka protocol and the REST API of a schema registry.
 //
-// Parse turns a file into Resources, NewPlan compares those with a cluster, and Plan.Apply makes the changes. Nothing is
-// ever deleted: what the file omits is left as it is, down to a single config of a topic.
+// Parse turns a file into Resources, NewPlan compares those with a cluster, and Plan.Apply makes the changes. What the file
+// omits is left as it is, down to a single config of a topic. FindUndeclared lists that, and Plan.AddRemovals prunes some of it.
 package declared
 
 import (
@@ -30,6 +30,7 @@ import (
 
 // File is the format of the file.
 type File struct {
+	Scope  `yaml:",inline"`
 	Topics []Topic `yaml:"topics,omitempty"`
 	// Compatibility is the schema registry's global level.
 	Compatibility string   `yaml:"schema_compatibility,omitempty"`
@@ -102,12 +103,20 @@ type Resources struct {
 	Users         []User
 	ACLs          []acl.ACL // without duplicates
 	Quotas        []kadm.AlterClientQuotaEntry
+	Scope         Scope
+
+	hasACLSection, hasQuotaSection bool // even an empty list
 }
 
 // Parse reads a file. dir is the directory of the schema files that it names, and environ holds NAME=value for its passwords.
 // The error joins all mistakes, names their lines or entries, and contains no resolved password.
 func Parse(text []byte, dir string, environ []string) (*Resources, error) {
-	return parse(text, dir, func(reference string) (string, error) { return provider.ResolveReference(reference, environ) })
+	return parse(text, dir, resolveIn(environ))
+}
+
+// resolveIn returns a function that resolves a password's reference to a config provider.
+func resolveIn(environ []string) func(string) (string, error) {
+	return func(reference string) (string, error) { return provider.ResolveReference(reference, environ) }
 }
 
 // ParseForTest is like Parse in the working directory, except that a password may also be literal.
@@ -121,6 +130,15 @@ func ParseForTest(text []byte, environ []string) (*Resources, error) {
 }
 
 func parse(text []byte, dir string, resolvePassword func(string) (string, error)) (*Resources, error) {
+	f, err := decode(text)
+	if err != nil {
+		return nil, err
+	}
+	return f.resolve(dir, resolvePassword)
+}
+
+// decode checks the syntax of a file.
+func decode(text []byte) (*File, error) {
 	var tree yaml.Node
 	if err := yaml.Unmarshal(text, &tree); err != nil && bytes.Contains(text, []byte("${")) {
 		return nil, fmt.Errorf("%w (within braces, ${...} needs quotes)", err)
@@ -144,8 +162,14 @@ func parse(text []byte, dir string, resolvePassword func(string) (string, error)
 			return nil, errors.New("it has several YAML documents: remove the --- lines and merge the lists")
 		}
 	}
-	r := new(Resources)
+	return &f, nil
+}
+
+// resolve checks the entries of a file.
+func (f *File) resolve(dir string, resolvePassword func(string) (string, error)) (*Resources, error) {
+	r := &Resources{Scope: f.Scope, hasACLSection: f.ACLs != nil, hasQuotaSection: f.Quotas != nil}
 	err := errors.Join(
+		f.Scope.Check(),
 		addAll("topic", f.Topics, func(t Topic) string { return t.Name }, r.addTopic),
 		r.setGlobalLevel(f.Compatibility),
 		r.addSchemas(f.Schemas, dir),
@@ -192,7 +216,7 @@ var (
 	wrongType    = regexp.MustCompile(`cannot unmarshal .* into (\S+)`)
 
 	fieldsByType = map[string]string{
-		"File":  "topics, schema_compatibility, schemas, users, acls or quotas",
+		"File":  "topics, schema_compatibility, schemas, users, acls, quotas, only_topics or ignored_topics",
 		"Topic": "name, partitions, replicas or configs",
 		"User":  "name or password",
 		"ACL": "principal, permission, operations, topic, group, transactional_id, delegation_token, user_principal, " +

@@ -14,12 +14,14 @@ import (
 const (
 	Create = "create"
 	Alter  = "alter"
+	Remove = "remove"
+	Leave  = "leave" // an undeclared resource
 )
 
 // Change is one difference between a file and a cluster, as printed with --format json.
 type Change struct {
 	Action string `json:"action"`
-	Kind   string `json:"kind"` // topic, schema, user, acl or quota
+	Kind   string `json:"kind"` // topic, config, schema, user, acl or quota
 	Name   string `json:"name"`
 	Detail string `json:"detail,omitempty"` // the new values, each after the old one if there is one
 	// Warning says which records the change makes the brokers delete, or strands in their old partitions.
@@ -30,11 +32,7 @@ type Change struct {
 
 // String returns the change as a line of a diff.
 func (c Change) String() string {
-	line := "+ "
-	if c.Action == Alter {
-		line = "~ "
-	}
-	line += c.Kind + " " + c.Name
+	line := map[string]string{Create: "+ ", Alter: "~ ", Remove: "- ", Leave: "? "}[c.Action] + c.Kind + " " + c.Name
 	if c.Detail != "" {
 		line += ": " + c.Detail
 	}
@@ -74,7 +72,8 @@ func (p *Plan) includes(s setting) bool {
 // isForStartingBroker reports whether the plan is that of ApplySettings, whose warnings nobody reads before it is applied.
 func (p *Plan) isForStartingBroker() bool { return p.broker != nil }
 
-func (p *Plan) changes() (all []Change) {
+// Changes returns what the plan would change, whether or not the cluster would accept that.
+func (p *Plan) Changes() (all []Change) {
 	for _, b := range p.batches {
 		all = append(all, b.changes...)
 	}

@@ -271,9 +271,17 @@ func (f *File) readSchemas(ctx context.Context, registry *schemaregistry.Client)
 		remaining: make(map[string][]schemaregistry.Version), levels: make(map[string]string),
 		last: make(map[string]int), positions: make(map[subjectVersion]int),
 	}
-	for _, subject := range subjects {
+	subjects = slices.DeleteFunc(subjects, func(subject string) bool { return !f.hasSubject(subject) })
+	for unread := slices.Clone(subjects); len(unread) > 0; unread = unread[1:] {
+		subject := unread[0]
+		if _, isRead := e.remaining[subject]; isRead {
+			continue
+		}
 		if e.remaining[subject], err = registry.GetAll(ctx, subject); err != nil {
 			return fmt.Errorf("subject %s: %w", subject, err)
+		}
+		if !f.isWholeCluster() {
+			unread = append(unread, listReferredSubjects(e.remaining[subject])...)
 		}
 		level, err := registry.GetSetting(ctx, schemaregistry.Compatibility, subject)
 		if err != nil {
@@ -289,7 +297,19 @@ func (f *File) readSchemas(ctx context.Context, registry *schemaregistry.Client)
 		}
 	}
 	f.Schemas = e.entries
+	if !f.isWholeCluster() {
+		return nil
+	}
 	return f.readGlobalLevel(ctx, registry)
+}
+
+func listReferredSubjects(versions []schemaregistry.Version) (subjects []string) {
+	for _, v := range versions {
+		for _, ref := range v.References {
+			subjects = append(subjects, ref.Subject)
+		}
+	}
+	return subjects
 }
 
 // schemaExport orders the versions of a registry.

@@ -180,7 +180,7 @@ func (r *Resources) ApplySettings(ctx context.Context, adm client.Client, keys m
 		for s := range selected {
 			out.Done[s.key()] = true
 		}
-		markSettings(out.Done, p.changes(), false)
+		markSettings(out.Done, p.Changes(), false)
 		markSettings(out.Done, changes, true)
 	}
 	return out, errors.Join(errs...)
@@ -197,7 +197,7 @@ func markSettings(done map[string]bool, changes []Change, isDone bool) {
 // Differences describes where the cluster differs from the file. It omits the values of configs, which need other ACLs than
 // a health report does.
 func (p *Plan) Differences() (texts []string) {
-	for _, c := range p.changes() {
+	for _, c := range p.Changes() {
 		if c.Action == Create {
 			texts = append(texts, fmt.Sprintf("%s %s is missing", c.Kind, c.Name))
 			continue

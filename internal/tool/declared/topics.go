@@ -226,10 +226,13 @@ func describeValues(previous, next map[string]string) string {
 	return strings.Join(joinSettings(values), ", ")
 }
 
+// describedTopics is the most topics whose configs one request reads. The response then has about 15 MB.
+const describedTopics = 5000
+
 // readConfigs returns the effective configs of each of the topics. Nil keys select all.
 func readConfigs(ctx context.Context, adm client.Client, topics, keys []string) (map[string][]client.ConfigEntry, error) {
 	configs := make(map[string][]client.ConfigEntry)
-	for chunk := range slices.Chunk(topics, batchSize) {
+	for chunk := range slices.Chunk(topics, describedTopics) {
 		var resources []client.ConfigResource
 		for _, name := range chunk {
 			resources = append(resources, client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: name})
@@ -248,7 +251,7 @@ func readConfigs(ctx context.Context, adm client.Client, topics, keys []string) 
 // readOverrides is like readConfigs, but returns only the values that are set on the topics themselves.
 func readOverrides(ctx context.Context, adm client.Client, topics, keys []string) (map[string]map[string]string, error) {
 	overrides := make(map[string]map[string]string)
-	for chunk := range slices.Chunk(topics, batchSize) { // so that the inherited values of all topics are not held at once
+	for chunk := range slices.Chunk(topics, describedTopics) { // so that the inherited values of all topics are not held at once
 		configs, err := readConfigs(ctx, adm, chunk, keys)
 		if err != nil {
 			return nil, err
@@ -284,13 +287,17 @@ func canonicalValue(text string) string {
 func formatFloat(n float64) string { return strconv.FormatFloat(n, 'f', -1, 64) }
 
 func (p *Plan) setTopicConfigs(ctx context.Context, topics []Topic, validateOnly bool) (map[string]error, error) {
+	return p.alterTopicConfigs(ctx, topics, kmsg.IncrementalAlterConfigOpSet, validateOnly)
+}
+
+func (p *Plan) alterTopicConfigs(ctx context.Context, topics []Topic, op kmsg.IncrementalAlterConfigOp, validateOnly bool) (map[string]error, error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = validateOnly
 	for _, t := range topics {
 		resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name}
 		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 			resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
-				Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: new(t.Configs[key]),
+				Name: key, Op: op, Value: new(t.Configs[key]),
 			})
 		}
 		req.Resources = append(req.Resources, resource)
