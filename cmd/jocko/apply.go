@@ -173,7 +173,7 @@ func (a *applyCommand) apply(cmd *cobra.Command, adm client.Client, registry *sc
 			return fmt.Errorf("the file was not applied: %w", err)
 		}
 	}
-	result.Undeclared, result.Notes = undeclared.List(), append(plan.Notes, undeclared.DescribeUnread()...)
+	result.Undeclared, result.Notes = undeclared.List(), append(undeclared.DescribeUnread(), plan.Notes...)
 	changes, err := plan.Validate(ctx)
 	if err := errors.Join(append(plan.Conflicts, err)...); err != nil {
 		return fmt.Errorf("the file was not applied:\n%w", err)
@@ -216,7 +216,7 @@ func (a *applyCommand) checkDrift(cmd *cobra.Command, adm client.Client, registr
 	warnOfUncompared(cmd, plan)
 	undeclared := declared.FindUndeclared(cmd.Context(), adm, resources, copies)
 	result.Changes, result.Undeclared = append(result.Changes, plan.Changes()...), undeclared.List()
-	result.Notes = append(plan.Notes, undeclared.DescribeUnread()...)
+	result.Notes = append(undeclared.DescribeUnread(), plan.Notes...)
 	for _, conflict := range plan.Conflicts {
 		result.Conflicts = append(result.Conflicts, conflict.Error())
 	}

@@ -95,7 +95,12 @@ func (f *File) readTopics(ctx context.Context, adm client.Client) error {
 			Name: t.Topic, Partitions: new(int32(t.Partitions)), Replicas: new(int16(t.Replicas)), Configs: overrides[t.Topic],
 		})
 	}
-	return nil
+	for _, pattern := range f.OnlyTopics {
+		if !slices.ContainsFunc(names, func(name string) bool { return client.MatchName(pattern, name) }) {
+			err = errors.Join(err, fmt.Errorf("no topic matches %s", pattern))
+		}
+	}
+	return err
 }
 
 func (f *File) readUsers(ctx context.Context, adm client.Client) error {
