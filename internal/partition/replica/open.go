@@ -103,7 +103,9 @@ func (r *Replicas) endPartition(p *Partition, t *target) {
 	log := p.log
 	p.mu.Unlock()
 	if e == endRename && log != nil && !p.IsHidden() {
-		time.Sleep(time.Until(t.renameAt))
+		if t.awaitsResponse {
+			time.Sleep(time.Until(*r.headStartEnd.Load()))
+		}
 		// The log lacks its topic ID if that could not be written. After an error, the partitions that need either name try again.
 		_ = r.renameLog(log, p.otherTP().Topic)
 	}

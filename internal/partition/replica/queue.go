@@ -55,8 +55,8 @@ type target struct {
 	config    *topicConfig
 	// end specifies how to remove the replica, or is endNone.
 	end removalAction
-	// renameAt is the earliest time at which endRename touches the log.
-	renameAt time.Time
+	// awaitsResponse reports that endRename waits for Replicas.headStartEnd.
+	awaitsResponse bool
 	// dirMissing reports that a log directory is offline and may contain the log.
 	dirMissing bool
 	// followsRename reports that the topic has just got another name, which its log may still need.

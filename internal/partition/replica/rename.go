@@ -50,7 +50,8 @@ func (r *Replicas) endRenamed(img *metadata.Image, before *metadata.Topic) []*Pa
 	}
 	renaming := &target{end: endRename}
 	if img.IsDeleted(before.ID) && !img.Hidden(before.ID).WasReplaced { // The producers of a replaced topic wait for the renames.
-		renaming.renameAt = time.Now().Add(deletionHeadStart)
+		renaming.awaitsResponse = true
+		r.headStartEnd.Store(new(time.Now().Add(deletionHeadStart)))
 	}
 	for _, p := range t.partitions {
 		if p != nil {

@@ -47,6 +47,9 @@ type Replicas struct {
 	// starting is true while metadata from earlier runs is replayed, when partitions may already have logs.
 	starting atomic.Bool
 	deleted  map[metadata.TopicID]bool // see SetDeletedTopics
+
+	// headStartEnd is deletionHeadStart after the latest deletion. A time in each target would enlarge every partition.
+	headStartEnd atomic.Pointer[time.Time]
 }
 
 // topic holds a topic's partitions by index. It is immutable and replaced on change.
