@@ -45,20 +45,29 @@ func measureConsole(ctx context.Context, c *scaleCluster) error {
 	if err := c.addRecordsAndGroups(ctx, c.env.scaled(1000)); err != nil {
 		return err
 	}
-	banner, err := os.ReadFile(c.all[0].LogFile())
-	url := regexp.MustCompile(`console +(http\S+)`).FindSubmatch(banner)
-	if url == nil {
-		return errors.Join(errors.New("the broker printed no console URL"), err)
+	url, err := c.findConsoleURL()
+	if err != nil {
+		return err
 	}
 	c.values = values{}
 	time.Sleep(10 * time.Second) // for the first flush of the new logs
 	if err := c.measureAcks(ctx, "usual ack p99 ms"); err != nil {
 		return err
 	}
-	if err := loadPages(ctx, c.env.dir, string(url[1]), c.values); err != nil {
+	if err := loadPages(ctx, c.env.dir, url, c.values); err != nil {
 		return err
 	}
-	return c.measureFlood(ctx, string(url[1]))
+	return c.measureFlood(ctx, url)
+}
+
+// findConsoleURL returns the URL of the first broker's admin endpoint, which ends in a slash.
+func (c *scaleCluster) findConsoleURL() (string, error) {
+	banner, err := os.ReadFile(c.all[0].LogFile())
+	url := regexp.MustCompile(`console +(http\S+)`).FindSubmatch(banner)
+	if url == nil {
+		return "", errors.Join(errors.New("the broker printed no console URL"), err)
+	}
+	return string(url[1]), nil
 }
 
 // addRecordsAndGroups writes a record to every partition and commits offsets for the given number of groups.

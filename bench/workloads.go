@@ -356,6 +356,7 @@ var workloads = []*workload{
 	loadingRow("load-offsets-1", 1),
 	loadingRow("load-offsets-50", 50),
 	scaleBrokersRow(3), scaleBrokersRow(9), scaleBrokersRow(25), scaleReplicasRow(30_000), consoleRow(),
+	clientListRow(), clientTrackingRow(),
 	{
 		name: "binary-size", title: "size of the binary, or of the jars", placement: free, ownBrokers: true,
 		run:   binarySize,

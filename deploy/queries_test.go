@@ -218,6 +218,7 @@ var firing = map[string]map[string]string{
 	"JockoClusterDown":         {`jocko_build_info{job="pods"}`: "1x200 stale"},
 	"JockoAllReplicasCrashed":  {"jocko_crash_leader_elections_total": "0x230 112x10"},
 	"JockoRecordsLost":         {`jocko_health_faults{kind="records-lost"}`: "1x240"},
+	"JockoClientLockedOut":     {`jocko_health_faults{kind="login-failing"}`: "1x240"},
 	"JockoNotReady":            {"jocko_ready": "0x240"},
 	"JockoRestarts":            {`process_start_time_seconds{job="pods"}`: "0x220 1 1 1 2 2 3 3 3"},
 	"JockoPartitionsOffline":   {`jocko_health_partitions{condition="offline"}`: "2x240"},

@@ -91,6 +91,7 @@ func paint(w io.Writer, s style, text string) string {
 // stateStyles holds the styles of the states and results that commands print, in lower case. Others are plain.
 var stateStyles = map[string]style{
 	"ok": styleGood, "up": styleGood, "online": styleGood, "healthy": styleGood, "stable": styleGood, "mirroring": styleGood,
+	"running": styleGood,
 
 	"under-replicated": styleWarning, "reassigning": styleWarning, "unknown": styleWarning, "warning": styleWarning,
 	"preparingrebalance": styleWarning, "completingrebalance": styleWarning, "assigning": styleWarning,
@@ -98,7 +99,7 @@ var stateStyles = map[string]style{
 	"waiting": styleWarning, "paused": styleWarning, "promoting": styleWarning, "retrying": styleWarning,
 
 	"offline": styleBad, "under-min-isr": styleBad, "no leader": styleBad, "unavailable": styleBad, "fenced": styleBad,
-	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "failing": styleBad, "kept": styleBad,
+	"unhealthy": styleBad, "critical": styleBad, "failed": styleBad, "failing": styleBad, "kept": styleBad, "no_worker": styleBad,
 }
 
 // paintState is like paint with the style of a state, such as "offline". A detail may follow the state after a colon.

@@ -28,8 +28,8 @@ that fix it. Root causes come first, each with its effects. A command is suggest
 run succeeds. Nothing is changed. It also works against Apache Kafka.
 
 The checks are brokers, listeners, quorum, partitions, replication-factor, balance, disks,
-corruption, groups, transactions, mirrors, certificates and configs. Those that cannot run, for
-example for lack of a permission, are listed with the reason.
+corruption, groups, transactions, clients, connect, mirrors, certificates and configs. Those that
+cannot run, for example for lack of a permission, are listed with the reason.
 
 The exit code is 1 if there is a warning or a critical finding, which means that you must act.
 Otherwise the exit code is 3 if a check failed or lacked a permission, and 0 if not. Checks that you

@@ -26,8 +26,8 @@ import (
 // commandsWithoutDryRun are the commands that change nothing, apart from the services and man, which is for packagers.
 var commandsWithoutDryRun = []string{
 	"acl check", "acl list", "api-versions", "backup export", "backup list", "backup status", "backup verify",
-	"broker list", "broker safe-to-stop", "cluster describe",
-	"cluster health", "cluster moves", "config describe", "config get", "console", "debug bundle", "dev", "doctor",
+	"broker list", "broker safe-to-stop", "client list", "cluster describe",
+	"cluster health", "cluster moves", "config describe", "config get", "connector list", "console", "debug bundle", "dev", "doctor",
 	"dump-log", "dump-metadata",
 	"explain broker", "explain disk", "explain topic", "export", "group describe", "group lag", "group list", "health", "log-dirs",
 	"mirror list", "mirror status", "mirror verify", "offline-backup verify",

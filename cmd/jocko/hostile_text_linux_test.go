@@ -155,7 +155,7 @@ func (f *confirmationFixture) addHostileNames() {
 	f.runInPipe("schema", "register", hostileCommand, "int.avsc")
 	f.runInPipe("schema", "register", hostileName, "int.avsc")
 	f.mustRun("backup checkpoint")
-	for _, listing := range []string{"group list", "txn list", "acl list", "user list", "quota list", "schema list"} {
+	for _, listing := range []string{"client list", "group list", "txn list", "acl list", "user list", "quota list", "schema list"} {
 		if output := f.runInPipe(strings.Fields(listing)...); !strings.Contains(output, "evil") {
 			f.t.Fatalf("%s lacks the hostile name:\n%s", listing, output)
 		}

@@ -23,6 +23,7 @@ func listSections() []section {
 		{"Manage a cluster", commands{
 			"console": newConsole, "topic": newTopic, "partition": newPartition, "records": newRecords, "schema": newSchema, "group": newGroup,
 			"txn": newTxn, "config": newConfig, "cluster": newCluster, "broker": newBroker, "mirror": newMirror, "apply": newApply, "export": newExport,
+			"client": newClient, "connector": newConnector,
 		}},
 		{"Secure a cluster", commands{"security": newSecurity, "user": newUser, "acl": newACL, "quota": newQuota, "token": newToken, "profile": newProfile}},
 		{"Back up and restore", commands{"backup": newBackup, "offline-backup": newOfflineBackup}},
@@ -53,7 +54,7 @@ func newRoot(args ...string) *cobra.Command {
 
 The tools use the Kafka protocol and work against any Kafka cluster. They connect to --bootstrap,
 which defaults to $JOCKO_BOOTSTRAP or 127.0.0.1:9092. Exit codes: 0 success, 1 failure, 2 usage
-error, 3 the result is incomplete or unknown.`
+error, 3 the result is incomplete or unknown, 4 apply --check has found drift.`
 	root.Example = `  jocko server
   jocko topic create orders --partitions 3
   echo hello | jocko produce orders

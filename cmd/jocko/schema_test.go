@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
+	"github.com/travisjeffery/jocko/internal/tool/connectors"
 	"github.com/travisjeffery/jocko/internal/tool/doctor"
 	"github.com/travisjeffery/jocko/internal/tool/perf"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -31,8 +32,14 @@ func TestSchemas(t *testing.T) {
 		v       any
 	}{
 		{"topic create, alter, delete", []topicChange{
-			{"t", "id", 3, 1, "created", "", "why it may not be enough", "how"},
+			{"t", "id", 3, 1, "created", "", "why it may not be enough", "how", []string{"who"}},
 			{Topic: "u", Result: "failed", Error: "why"},
+		}},
+		{"client list", client.ClientList{Clients: []client.ConnectedClient{{
+			Brokers: []int32{1}, Topics: []client.ClientTopic{{Topic: "t", WriteIdleMs: &offset}},
+		}}}},
+		{"connector list", connectors.Report{
+			Connectors: []connectors.Connector{{Name: "c", Tasks: []connectors.Task{{}}}}, StatusTopics: []string{"t"},
 		}},
 		{"doctor", doctor.Report{
 			Findings: []doctor.Finding{{Evidence: []string{"e"}, Commands: []string{"c"}}}, Passed: []string{"p"},

@@ -25,6 +25,8 @@ type topicChange struct {
 	Error      string `json:"error,omitempty"`
 	Warning    string `json:"warning,omitempty"` // broker's message on success
 	Undo       string `json:"undo,omitempty"`    // whether and how the online backup can undo a deletion
+	// Clients has a sentence for each client that has recently used a deleted topic.
+	Clients []string `json:"clients,omitempty"`
 }
 
 // topicChanges collects the outcome for each topic on the command line.
@@ -60,6 +62,9 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat, participle
 		}
 		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s%s\n", c.Topic, describeResult(c.Result, participle), detail); err != nil {
 			return err
+		}
+		for _, sentence := range c.Clients {
+			fmt.Fprintln(cmd.ErrOrStderr(), sentence)
 		}
 		if c.Undo != "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), c.Undo)

@@ -26,8 +26,10 @@ func newTopicDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete TOPIC...",
 		Short: "Delete topics and all of their records",
-		Long: `Delete topics and all of their records. On a terminal, the command first shows the topics' sizes and
-the groups that are reading them, and prompts for confirmation.
+		Long: `Delete topics and all of their records. On a terminal, the command first shows the topics' sizes, the
+groups that are reading them and the clients that have used them in the last ten minutes, and prompts
+for confirmation. --dry-run names these clients too. A deletion without a prompt names the clients
+that are still connected.
 
 If the online backup is on, the command shows how to undo the deletion. The cluster then uploads
 each topic's last records in the background, and frees its disk space afterwards. jocko backup status
@@ -47,10 +49,16 @@ shows the topics that still wait for that.`,
 			}
 			var changes topicChanges
 			err := conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				var use map[string][]string
+				if !confirmation.willPrompt(cmd) {
+					use = client.DescribeTopicUse(ctx, adm, topics, !confirmation.dryRun)
+				}
 				undo := client.DescribeUndo(ctx, adm, topics)
-				return conn.call(ctx, adm.Wire, func(ctx context.Context, adm client.Client) error {
+				err := conn.call(ctx, adm.Wire, func(ctx context.Context, adm client.Client) error {
 					return changes.deleteTopics(ctx, adm, topics, undo, ifExists, confirmation.dryRun)
 				})
+				changes.addClients(use)
+				return err
 			})
 			if err != nil {
 				return err
@@ -91,6 +99,15 @@ func (t *topicChanges) deleteTopics(ctx context.Context, adm client.Client, topi
 	return err
 }
 
+// addClients adds the sentences of client.DescribeTopicUse to the topics that were deleted, or could be.
+func (t *topicChanges) addClients(use map[string][]string) {
+	for i := range t.list {
+		if c := &t.list[i]; c.Error == "" && c.Result != "missing" {
+			c.Clients = use[c.Topic]
+		}
+	}
+}
+
 // describeTopicDeletion writes the size and the readers of each topic that exists, and returns the prompt.
 func describeTopicDeletion(ctx context.Context, adm client.Client, w io.Writer, topics []string) (string, error) {
 	listed, err := client.ListTopicSizes(ctx, adm, "*", true)
@@ -122,7 +139,11 @@ func describeTopicDeletion(ctx context.Context, adm client.Client, w io.Writer, 
 		return "", nil
 	}
 	err = writeTable(w, []string{"TOPIC", "SIZE", "ACTIVE GROUPS"}, rows)
+	use := client.DescribeTopicUse(ctx, adm, topics, false)
 	for _, row := range rows {
+		for _, sentence := range use[row[0]] {
+			fmt.Fprintln(w, sentence)
+		}
 		if sentence := undo[row[0]].Expected; sentence != "" {
 			fmt.Fprintln(w, sentence)
 		}

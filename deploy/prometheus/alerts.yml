@@ -64,7 +64,7 @@ groups:
           description: "No broker can examine the whole cluster, so other alerts may be missing."
           runbook_url: docs/operations/runbook.md#jockohealthunknown
       - alert: JockoUnhealthy
-        expr: max by (job, kind) (jocko_health_faults{kind!~"records-lost|backup-failing|tier-upload-failing|tier-unreadable"}) > 0
+        expr: max by (job, kind) (jocko_health_faults{kind!~"records-lost|backup-failing|tier-upload-failing|tier-unreadable|login-failing|access-denied"}) > 0
         for: 1h
         labels: {severity: ticket}
         annotations:
@@ -267,6 +267,14 @@ groups:
           summary: "Old records in {{ $labels.job }} are lost"
           description: "Their segment files were deleted on all replicas. jocko cluster health lists the offsets."
           runbook_url: docs/operations/runbook.md#jockorecordslost
+      - alert: JockoClientLockedOut
+        expr: max by (job, kind) (jocko_health_faults{kind=~"login-failing|access-denied"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A client of {{ $labels.job }} is locked out ({{ $labels.kind }})"
+          description: "An application keeps failing to log in, or keeps being denied. jocko doctor names its user, its address and the reason."
+          runbook_url: docs/operations/runbook.md#jockoclientlockedout
       - alert: JockoQuarantinedLogs
         expr: jocko_log_dir_quarantined_bytes > 0
         for: 1h

@@ -20,6 +20,10 @@ func Operations() []Operation {
 		query((*Service).describeTiers, Access{}.checks("lists only authorized topics", toDescribeTopic), smallResults).computedLocally(),
 		change((*Service).queryRegistry, Access{}.checks("the registry checks the ACLs of each subject's topic"),
 			"the registry limits the request", auditedInHandler),
+		query((*Service).listClients,
+			Access{}.checks("lists only authorized topics and, without the permission on the cluster, only their clients",
+				toDescribeCluster, toDescribeTopic),
+			"the table of clients has fixed bounds").computedLocally(),
 
 		query((*Service).describeBalancing, describe, byController),
 		query((*Service).previewBalancing, describe, byController),

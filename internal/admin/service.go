@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/cluster/controller"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/monitor/history"
 	"github.com/travisjeffery/jocko/internal/partition/repair"
@@ -19,6 +20,7 @@ type Service struct {
 	Controller *controller.Client
 	Repairs    *repair.Repairer
 	History    *history.Recorder
+	Clients    *clients.Table
 	Registry   *registry.Registry
 	// CheckHealth returns the health of the cluster; see healthmonitor.Monitor.Check.
 	CheckHealth func(context.Context) (*health.Report, error)

@@ -311,6 +311,7 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 	resumed := f.awaitData(ctx)
 	f.session.mu.Lock()
 	f.buildResponse()
+	f.trackIdleReadsLocked()
 	f.session.mu.Unlock()
 	f.chargeBytes()
 	f.response.ThrottleTimeMs = max(f.b.throttleMs(f.rq), f.backoffMs)
@@ -628,6 +629,7 @@ func (f *fetch) add(p *fetchPartition, r *fetchResult) {
 		return
 	}
 	r.partition.Traffic.BytesOut.Add(int(r.Bytes))
+	f.rq.activity.NoteRead(r.partition.TopicID, r.Bytes, f.rq.Started)
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = int64(r.HighWatermark),
 		int64(r.LastStable), int64(r.LogStart)
 	if r.HasPreferredReplica {

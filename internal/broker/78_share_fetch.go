@@ -183,6 +183,9 @@ func (f *shareFetch) fetch(ctx context.Context) {
 	var bytes int64
 	for i := range results {
 		r := &results[i]
+		if r.Err == nil && r.IsOpen() {
+			rq.activity.NoteRead(r.TopicID, r.Records.Size(), rq.Started)
+		}
 		if r.Err == nil && len(r.Acquired) == 0 {
 			continue
 		}

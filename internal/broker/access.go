@@ -160,7 +160,7 @@ func (rq *Request) authorizedForAny(a permission) bool {
 	if rq.authorizer == nil || rq.authorizer.AllowsAny(rq.Image.ACLIndex(), rq.subject, a.op, a.resource) {
 		return true
 	}
-	rq.auditDenial(a, "<any>", nil)
+	rq.auditDenial(a, anyResource, nil)
 	return false
 }
 
@@ -265,6 +265,7 @@ type connection struct {
 	sasl       *saslSession // nil if the listener does not use SASL
 	rejected   rejectedBatches
 	groupWaits sharedTimeout
+	tracked    trackedClient
 }
 
 // ownPrincipal names the broker's own process in the audit log. Only the kind of connection makes it a super user, so

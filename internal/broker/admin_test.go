@@ -64,8 +64,8 @@ func listPermissionCases() (cases []permissionCase) {
 		&protocol.RestoreTopicsRequest{Topics: []string{"other"}, NewName: "t", Replace: true})
 	add([]acl.ACL{allow("alice", auth.Describe, auth.Topic, "t")}, &protocol.DescribeHistoryRequest{Scope: protocol.HistoryOfTopic, Name: "t"})
 	add([]acl.ACL{allow("alice", auth.Describe, auth.Group, "g")}, &protocol.DescribeHistoryRequest{Scope: protocol.HistoryOfGroup, Name: "g"})
-	// TestTiersNeedDescribeOnTheTopic and the security tests of package registry cover what these two withhold.
-	add(nil, new(protocol.DescribeTiersRequest), &protocol.QueryRegistryRequest{Method: "GET", Target: "/subjects"})
+	// TestTiersNeedDescribeOnTheTopic, TestClientListFollowsACLs and the security tests of package registry cover what these withhold.
+	add(nil, new(protocol.DescribeTiersRequest), new(protocol.ListClientsRequest), &protocol.QueryRegistryRequest{Method: "GET", Target: "/subjects"})
 	return cases
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
@@ -35,6 +36,8 @@ const minReauthInterval = time.Second
 type saslSession struct {
 	server *sasl.Server
 	state  saslState
+	// clientID is that of the login's latest request, because a raw SASL message has none.
+	clientID string
 
 	mechanism *sasl.Mechanism // nil before the first handshake
 	exchange  sasl.Exchange   // nil unless an exchange is in progress
@@ -57,6 +60,9 @@ func (b *Broker) checkSession(rq *Request, s *saslSession) error {
 	if s.login.revoked.Load() {
 		rq.Conn.Close(metrics.ClosedRevoked) // logins.revoke may not have got that far
 		return errRevoked
+	}
+	if s.state != authenticated {
+		s.clientID = strings.Clone(rq.shortClientID())
 	}
 	key := rq.Header.Key
 	switch s.state {
@@ -162,6 +168,7 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	c.groups, c.denyIgnoresCase = id.Groups, id.DenyIgnoresCase
 	c.subject = acl.Subject{} // a re-authentication may change the groups
 	b.countLogin(rq, s, true)
+	b.Lockouts.NoteLogin(id.Principal.Name, s.clientID, clients.ParseAddress(rq.Conn.RemoteAddr().String()))
 	reauth := s.established
 	s.state, s.exchange, s.established, s.tokenID = authenticated, nil, true, id.TokenID
 	fields := b.loginFields(rq, s)
@@ -192,6 +199,7 @@ func (b *Broker) failLogin(rq *Request, s *saslSession, err *sasl.Error) {
 // It releases the request's frame.
 func (b *Broker) recordFailure(rq *Request, s *saslSession, err *sasl.Error) {
 	b.countLogin(rq, s, false)
+	b.noteFailedLogin(rq, s, err)
 	fields := b.loginFields(rq, s)
 	if err.User != "" {
 		fields = append(fields, "user", fmt.Sprintf("%.256s", err.User))

@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/sharepartition"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/monitor/lag"
 	"github.com/travisjeffery/jocko/internal/partition/repair"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
@@ -93,6 +94,8 @@ type Options struct {
 	// Outdated reports whether this broker's metadata is known to be out of date. It may be nil.
 	Outdated   func() bool
 	Lag        *lag.Meter
+	Clients    *clients.Table
+	Lockouts   *clients.Lockouts
 	Registry   *registry.Registry
 	FaultRules *fault.Rules       // nil except in a test's cluster
 	Presence   *presence.Reporter // nil except in a test's cluster

@@ -35,6 +35,7 @@ type fetchSession struct {
 	watcher       *replica.Watcher
 	closed        bool
 	acls          *acl.Index // as of the last poll
+	tracked       time.Time  // when trackIdleReadsLocked last reported the topics
 
 	// Guarded by fetchSessions.mu.
 	element  *list.Element

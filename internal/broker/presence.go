@@ -1,8 +1,8 @@
 package broker
 
 import (
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
-	"github.com/travisjeffery/jocko/internal/testing/fault"
 	"github.com/travisjeffery/jocko/internal/testing/presence"
 )
 
@@ -10,7 +10,7 @@ import (
 
 // isFromTestedClient reports whether a request comes from the application under test, and not from the control API or the console.
 func (rq *Request) isFromTestedClient() bool {
-	return !rq.Conn.IsInProcess() && rq.ClientID() != fault.ConsoleClientID
+	return !rq.Conn.IsInProcess() && rq.ClientID() != protocol.ConsoleClientID
 }
 
 // resolveTopicName returns the name of a topic that the request identifies by name or by ID. It returns "" for an unknown ID.

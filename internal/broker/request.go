@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/base/pool"
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 	"github.com/travisjeffery/jocko/internal/security/tenant"
@@ -31,7 +31,10 @@ type Request struct {
 	api        *api
 	authorizer *acl.Authorizer // nil allows everything; the ACLs are those of Image
 	subject    acl.Subject     // the client; set only with an authorizer
-	audit      *slog.Logger    // receives denials; set only with an authorizer
+	broker     *Broker         // receives denials; set only with an authorizer
+
+	hasNotedDenial bool            // see auditDenial
+	activity       *clients.Client // see trackRequest; nil for an untracked client
 
 	sessionEnd time.Time // when the SASL session expires; zero if it does not
 	change     pendingChange
@@ -136,6 +139,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	}
 	b.beginAccounting(rq)
 	if a.start != nil {
+		b.trackRequest(rq)
 		return a.start(b, rq)
 	}
 	ctx, cancel := b.newRequestContext(rq)
@@ -144,6 +148,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if err != nil {
 		return nil, err
 	}
+	b.trackRequest(rq) // after the handler, which may have identified the client
 	c.NoWait()
 	if session != nil && session.state == failed {
 		return b.respondAndClose(rq, m, metrics.ClosedByHandler), nil
@@ -185,7 +190,8 @@ func (b *Broker) end(rq *Request) {
 	}
 	b.byKey[rq.Header.Key].metrics.Observe(time.Since(rq.Started))
 	rq.Conn, rq.Frame, rq.Image, rq.authorizer = nil, nil, nil, nil
-	rq.subject, rq.audit, rq.quotas = acl.Subject{}, nil, requestQuotas{}
+	rq.subject, rq.broker, rq.quotas = acl.Subject{}, nil, requestQuotas{}
+	rq.hasNotedDenial, rq.activity = false, nil
 	rq.sessionEnd = time.Time{}
 	rq.change = pendingChange{}
 	rq.account = nil

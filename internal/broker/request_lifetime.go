@@ -32,7 +32,7 @@ func (b *Broker) admit(rq *Request, a *api) error {
 	rq.Image = b.image().Visible()
 	rq.authorizer = b.Authorizer
 	if b.Authorizer != nil {
-		rq.subject, rq.audit = rq.currentSubject(), b.audit
+		rq.subject, rq.broker = rq.currentSubject(), b
 		if rq.Conn.IsInProcess() {
 			rq.authorizer = ownAuthorizer
 		}
@@ -206,9 +206,13 @@ func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error
 	if b.Presence != nil {
 		b.Presence.NoteClose(conn, reason == metrics.ClosedByPeer)
 	}
-	if c, ok := conn.State.(*connection); ok && c.sasl != nil {
-		b.logins.remove(&c.sasl.login)
+	if c, ok := conn.State.(*connection); ok {
+		c.tracked.entry.Disconnect()
+		if c.sasl != nil {
+			b.logins.remove(&c.sasl.login)
+		}
 	}
+	b.noteFailedHandshake(conn, reason, err)
 	switch reason {
 	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedSlow, metrics.ClosedStalled,
 		metrics.ClosedMemoryHeld, metrics.ClosedRevoked:

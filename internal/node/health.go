@@ -38,7 +38,7 @@ func (n *Node) newHealthMonitor() *healthmonitor.Monitor {
 // listServiceFaults returns the faults of the Kafka listeners, and the broker's own.
 func (n *Node) listServiceFaults() []health.Fault {
 	faults := slices.Concat(n.broker.Faults(), n.registry.Faults(), n.mirrors.Faults(), n.remoteStorage.Faults(), n.sharePartitions.Faults(),
-		n.listRetentionHold(), n.listClockFault())
+		n.listRetentionHold(), n.listClockFault(), n.lockouts.Faults(int32(n.store.Self())))
 	if declared := n.provisionFaults.Load(); declared != nil {
 		faults = append(faults, *declared...)
 	}

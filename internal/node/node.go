@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/mirror"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/monitor/history"
 	"github.com/travisjeffery/jocko/internal/monitor/lag"
@@ -87,6 +88,7 @@ type Node struct {
 	groups           *group.Coordinator
 	lag              atomic.Pointer[lag.Meter]
 	history          *history.Recorder
+	lockouts         *clients.Lockouts
 	txns             *txn.Coordinator
 	shares           *share.Coordinator
 	shareState       *share.Client // sends requests to any share coordinator

@@ -125,7 +125,7 @@ func (n *Node) newRegistry() *registry.Registry {
 		Log:         n.internalLog(registry.Topic),
 		Build:       buildInfo(),
 		CreateTopic: func(ctx context.Context) error { return n.broker.CreateSchemasTopic(ctx) },
-		Authorizer:  n.authorizer, Metrics: n.metrics, Now: n.env.Now, Logger: n.env.Logger,
+		Authorizer:  n.authorizer, Lockouts: n.lockouts, Metrics: n.metrics, Now: n.env.Now, Logger: n.env.Logger,
 		Audit: cmp.Or(n.audit.events, slog.New(slog.DiscardHandler)), Changes: cmp.Or(n.audit.changes, n.env.Logger),
 	})
 	r.Register(n.transport)

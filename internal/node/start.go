@@ -15,6 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator/sharepartition"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/partition/repair"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/partition/topiccopy"
@@ -237,11 +238,13 @@ func (n *Node) build(comps *components) {
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Logger: logger,
 	})
 	n.repairs.Register(afterRegistration{n.transport, n.registered})
+	n.lockouts = clients.NewLockouts()
 	n.registry = n.newRegistry()
 	topiccopy.RegisterOffsets(n.transport, n.store, n.groups)
 	n.mirrors = n.newMirrors()
 	n.remoteStorage = n.newRemoteStorage(remoteLog)
 	monitor := n.newHealthMonitor()
+	clientTable := clients.NewTable()
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
@@ -250,7 +253,7 @@ func (n *Node) build(comps *components) {
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas, Tenants: n.tenants,
 		MaxSessionBytes: n.sessionMemory(), MaxRequestMemory: bufferSize(n.env.Memory, 8, config.RequestMemoryMaxBytes, n.static),
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
-		Shares: n.sharePartitions, Lag: n.lag.Load(), Registry: n.registry,
+		Shares: n.sharePartitions, Lag: n.lag.Load(), Registry: n.registry, Clients: clientTable, Lockouts: n.lockouts,
 		Authorizer: n.authorizer, FaultRules: n.env.Faults, Presence: n.env.Presence,
 		Backup:  n.remoteStorage,
 		Metrics: n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now, Clock: n.clock,
@@ -259,7 +262,7 @@ func (n *Node) build(comps *components) {
 		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated,
 		Admin: &admin.Service{
 			Store: n.store, Controller: n.controllerClient, Repairs: n.repairs, History: n.history, Registry: n.registry,
-			CheckHealth: monitor.Check, DescribeBackup: n.remoteStorage.Describe,
+			Clients: clientTable, CheckHealth: monitor.Check, DescribeBackup: n.remoteStorage.Describe,
 		},
 	})
 	n.broker.Register(n.transport)

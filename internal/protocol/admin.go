@@ -5,6 +5,10 @@ import "fmt"
 // AdminClientPrefix begins the software name of a client to which ApiVersions lists Admin. Other clients see only Kafka's APIs.
 const AdminClientPrefix = "jocko"
 
+// ConsoleClientID is the client ID of the web console, which only looks at what applications do. No fault rule of a test matches its
+// requests, its denials are no lockouts, and it does not count as a user of a topic that is about to be deleted.
+const ConsoleClientID = "jocko-console"
+
 // ErrOutdatedTool rejects a request in which the tools of 1.0.0 carried an admin operation. Its code is one that they neither
 // retry nor take for the answer of a cluster that lacks a feature.
 var ErrOutdatedTool = Reject(ErrInvalidRequest,

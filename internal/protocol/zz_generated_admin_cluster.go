@@ -758,3 +758,191 @@ func (m *QueryRegistryResponse) decode(d *Decoder, _ int16) {
 	m.Body = d.bytes(true, false)
 	d.skipTags()
 }
+
+// ListClientsRequest is the request of API key 304, versions 0, flexible 0+.
+// Returns the clients of this broker: those that are connected, and those that have used a topic in the last ten minutes.
+type ListClientsRequest struct {
+	// Selects the clients of these topics, and omits their other topics. Empty for all clients.
+	Topics []string // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *ListClientsRequest) Default() {
+	*m = ListClientsRequest{}
+}
+
+// NewListClientsRequest returns a ListClientsRequest with Kafka's defaults.
+func NewListClientsRequest() *ListClientsRequest {
+	m := new(ListClientsRequest)
+	m.Default()
+	return m
+}
+
+// Key returns the API key.
+func (*ListClientsRequest) Key() Key { return ListClients }
+
+// IsResponse reports whether the message is a response.
+func (*ListClientsRequest) IsResponse() bool { return false }
+
+// Encode appends the message in the given version.
+func (m *ListClientsRequest) Encode(e *Encoder, version int16) { m.encode(e, version) }
+
+// Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
+func (m *ListClientsRequest) Decode(d *Decoder, version int16) error {
+	if version < 0 || version > 0 {
+		return ErrUnsupportedVersion
+	}
+	m.decode(d, version)
+	return d.Err()
+}
+
+func (m *ListClientsRequest) encode(e *Encoder, _ int16) {
+	e.arrayLen(true, len(m.Topics), false)
+	e.strings(true, m.Topics)
+	e.UVarint(0)
+}
+
+func (m *ListClientsRequest) decode(d *Decoder, _ int16) {
+	m.Topics = d.strings(true, m.Topics, d.arrayLen(true, false, 1))
+	d.skipTags()
+}
+
+// ListClientsResponse is the response of API key 304, versions 0, flexible 0+.
+// The rates are per second, and cover the last 30 to 60 seconds.
+type ListClientsResponse struct {
+	// The sender may not describe the cluster, and so sees only the clients of the topics that it may describe.
+	IsRestricted bool // v0+
+	// The broker had no space to track the topics of some clients.
+	LacksTopics bool                        // v0+
+	Clients     []ListClientsResponseClient // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *ListClientsResponse) Default() {
+	*m = ListClientsResponse{}
+}
+
+// NewListClientsResponse returns a ListClientsResponse with Kafka's defaults.
+func NewListClientsResponse() *ListClientsResponse {
+	m := new(ListClientsResponse)
+	m.Default()
+	return m
+}
+
+// Key returns the API key.
+func (*ListClientsResponse) Key() Key { return ListClients }
+
+// IsResponse reports whether the message is a response.
+func (*ListClientsResponse) IsResponse() bool { return true }
+
+// Encode appends the message in the given version.
+func (m *ListClientsResponse) Encode(e *Encoder, version int16) { m.encode(e, version) }
+
+// Decode reads the message in the given version, reusing what m holds; byte fields alias the input.
+func (m *ListClientsResponse) Decode(d *Decoder, version int16) error {
+	if version < 0 || version > 0 {
+		return ErrUnsupportedVersion
+	}
+	m.decode(d, version)
+	return d.Err()
+}
+
+func (m *ListClientsResponse) encode(e *Encoder, version int16) {
+	e.Bool(m.IsRestricted)
+	e.Bool(m.LacksTopics)
+	e.arrayLen(true, len(m.Clients), false)
+	for i := range m.Clients {
+		m.Clients[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *ListClientsResponse) decode(d *Decoder, version int16) {
+	m.IsRestricted = d.Bool()
+	m.LacksTopics = d.Bool()
+	m.Clients = decodeStructs(d, m.Clients, d.arrayLen(true, false, 19), version)
+	d.skipTags()
+}
+
+// ListClientsResponseClient is part of ListClientsResponse.
+type ListClientsResponseClient struct {
+	// As Type:name.
+	Principal string // v0+
+	ClientId  string // v0+
+	// As reported in ApiVersions, or empty.
+	Software        string // v0+
+	SoftwareVersion string // v0+
+	// The IP address.
+	Address         string // v0+
+	ConnectionCount int32  // v0+
+	// Of all requests, or -1 if IsRestricted is set.
+	RequestRate float64                    // v0+
+	Topics      []ListClientsResponseTopic // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *ListClientsResponseClient) Default() {
+	*m = ListClientsResponseClient{}
+}
+
+func (m *ListClientsResponseClient) encode(e *Encoder, version int16) {
+	e.string(true, m.Principal)
+	e.string(true, m.ClientId)
+	e.string(true, m.Software)
+	e.string(true, m.SoftwareVersion)
+	e.string(true, m.Address)
+	e.Int32(m.ConnectionCount)
+	e.Float64(m.RequestRate)
+	e.arrayLen(true, len(m.Topics), false)
+	for i := range m.Topics {
+		m.Topics[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *ListClientsResponseClient) decode(d *Decoder, version int16) {
+	m.Principal = d.string(true, m.Principal)
+	m.ClientId = d.string(true, m.ClientId)
+	m.Software = d.string(true, m.Software)
+	m.SoftwareVersion = d.string(true, m.SoftwareVersion)
+	m.Address = d.string(true, m.Address)
+	m.ConnectionCount = d.Int32()
+	m.RequestRate = d.Float64()
+	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 34), version)
+	d.skipTags()
+}
+
+// ListClientsResponseTopic is part of ListClientsResponse.
+type ListClientsResponseTopic struct {
+	Topic string // v0+
+	// The time since the client last wrote to the topic, or -1 if it has not in the last ten minutes.
+	WriteIdleMs int64 // v0+
+	// Likewise. A consumer that waits for records counts as reading.
+	ReadIdleMs int64 // v0+
+	// In bytes.
+	WriteRate float64 // v0+
+	ReadRate  float64 // v0+
+}
+
+// Default sets every field to Kafka's default.
+func (m *ListClientsResponseTopic) Default() {
+	*m = ListClientsResponseTopic{}
+}
+
+func (m *ListClientsResponseTopic) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.Int64(m.WriteIdleMs)
+	e.Int64(m.ReadIdleMs)
+	e.Float64(m.WriteRate)
+	e.Float64(m.ReadRate)
+	e.UVarint(0)
+}
+
+func (m *ListClientsResponseTopic) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.WriteIdleMs = d.Int64()
+	m.ReadIdleMs = d.Int64()
+	m.WriteRate = d.Float64()
+	m.ReadRate = d.Float64()
+	d.skipTags()
+}

@@ -130,6 +130,7 @@ const (
 	DescribeHistory                       Key = 301
 	DescribeTiers                         Key = 302
 	QueryRegistry                         Key = 303
+	ListClients                           Key = 304
 	DescribeMirrors                       Key = 330
 	CreateMirror                          Key = 331
 	AlterMirror                           Key = 332
@@ -401,6 +402,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewDescribeTiersRequest() }, func() Message { return NewDescribeTiersResponse() }},
 	QueryRegistry: {"QueryRegistry", 0, 0, 0,
 		func() Message { return NewQueryRegistryRequest() }, func() Message { return NewQueryRegistryResponse() }},
+	ListClients: {"ListClients", 0, 0, 0,
+		func() Message { return NewListClientsRequest() }, func() Message { return NewListClientsResponse() }},
 	DescribeMirrors: {"DescribeMirrors", 0, 0, 0,
 		func() Message { return NewDescribeMirrorsRequest() }, func() Message { return NewDescribeMirrorsResponse() }},
 	CreateMirror: {"CreateMirror", 0, 0, 0,

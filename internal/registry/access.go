@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
@@ -55,6 +57,12 @@ func (c *call) authorize(op auth.Operation, subject string) error {
 	resource := r.Type.String() + ":" + r.Name
 	c.registry.opt.Audit.Info("authorization denied", "principal", c.request.Principal, "address", c.request.Address,
 		"api", c.route.pattern, "operation", op.String(), "resource", resource, key, rule.String())
+	if op != auth.Describe { // consoles poll for schemas that their users may not see
+		c.registry.opt.Lockouts.NoteRejection(clients.Rejection{
+			Kind: health.AccessDenied, User: c.client.Principal().Name, Address: clients.ParseAddress(c.request.Address),
+			Reason: clients.DescribePermission(op.String(), r.Type.String(), r.Name) + " at the schema registry",
+		})
+	}
 	return forbidden.errorf("%s is denied the operation %v on %s.", c.request.Principal, op, resource)
 }
 

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	brokerconfig "github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/monitor/ops"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth"
@@ -104,6 +106,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*protocol.CallS
 		return nil, h.rejectLogin(r, failure)
 	}
 	ops.SetAuthenticated(r)
+	h.registry.opt.Lockouts.NoteLogin(identity.Principal.Name, r.UserAgent(), clients.ParseAddress(r.RemoteAddr))
 	size := r.ContentLength
 	switch {
 	case size > maxRequestBytes:
@@ -189,6 +192,10 @@ func (h *handler) rejectLogin(r *http.Request, failure *sasl.Error) error {
 	o.Metrics.Admission.CountRejection(ListenerName, "credentials")
 	o.Audit.Warn("authentication failed", "address", r.RemoteAddr, "listener", ListenerName,
 		"user", fmt.Sprintf("%.256s", failure.User), "reason", failure.Reason)
+	o.Lockouts.NoteRejection(clients.Rejection{
+		Kind: health.LoginFailing, User: failure.User, ClientID: r.UserAgent(), Address: clients.ParseAddress(r.RemoteAddr),
+		Reason: failure.Reason + ", at the schema registry",
+	})
 	select {
 	case <-time.After(brokerconfig.FailedAuthenticationDelayMs.In(o.Config(o.Store.Image()))):
 	case <-r.Context().Done():

@@ -29,6 +29,7 @@ import (
 	brokerconfig "github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth/acl"
@@ -66,6 +67,7 @@ type Options struct {
 	Logger      *slog.Logger
 	// Audit receives failed logins and denials, and Changes the changes.
 	Audit, Changes *slog.Logger
+	Lockouts       *clients.Lockouts // also receives failed logins and denials; may be nil
 }
 
 // Registry is a broker's part of the schema registry. It is safe for concurrent use.

@@ -43,6 +43,9 @@ type Fetched struct {
 	limited   bool           // the fetch has waited for record locks
 }
 
+// IsOpen reports whether the fetch has found the partition, and was allowed to read it.
+func (f *Fetched) IsOpen() bool { return f.partition != nil }
+
 // fetch is a fetch in progress.
 type fetch struct {
 	FetchParams

@@ -41,6 +41,8 @@ const (
 	ReplicaLagging        Kind = "replica-lagging" // a follower is outside the ISR, for no other known reason
 	NoEligibleLeader      Kind = "no-eligible-leader"
 	ClientLimit           Kind = "client-limit"         // a limit keeps rejecting or delaying a client
+	LoginFailing          Kind = "login-failing"        // a client keeps failing to log in
+	AccessDenied          Kind = "access-denied"        // the ACLs keep denying a client
 	DeadLettersBlocked    Kind = "dead-letters-blocked" // so a share group's delivery will stop
 	RetentionHeld         Kind = "retention-held"       // until an operator ends it, so the disks fill up
 	ClockAhead            Kind = "clock-ahead"          // of the other nodes' clocks
@@ -180,6 +182,8 @@ var kindRules = []kindRule{
 	{kind: ReplicaLagging, status: Degraded, one: "%s has not caught up", many: "%s have not caught up"},
 	{kind: NoEligibleLeader, status: Critical, one: "no live replica is known to have all committed records"},
 	{kind: ClientLimit, status: Degraded, one: "clients keep reaching a limit of %s", many: "clients keep reaching limits of %s"},
+	{kind: LoginFailing, status: Degraded, one: "a client keeps failing to log in to %s", many: "clients keep failing to log in to %s"},
+	{kind: AccessDenied, status: Degraded, one: "a client keeps being denied by %s", many: "clients keep being denied by %s"},
 	{
 		kind: DeadLettersBlocked, status: Degraded,
 		one: "%s cannot write the dead letters of a share group", many: "%s cannot write the dead letters of share groups",

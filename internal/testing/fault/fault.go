@@ -23,10 +23,6 @@ const Unlimited = -1
 // AnyBroker makes a rule match the requests to all brokers.
 const AnyBroker metadata.BrokerID = -1
 
-// ConsoleClientID is the client ID of the web console. No rule matches its requests, so that looking at a paused test does not
-// change the test's outcome.
-const ConsoleClientID = "jocko-console"
-
 // Spec describes a rule. jockotest.FaultRule documents the fields.
 type Spec struct {
 	API          string

@@ -69,7 +69,8 @@ func Write(ctx context.Context, adm client.Client, w io.Writer, opt Options) (*M
 	c.addState(ctx, "configs/topics.json", c.describeTopicConfigs)
 	c.addState(ctx, "configs/brokers.json", func(ctx context.Context) (any, error) { return client.DescribeBrokerConfigs(ctx, adm) })
 	c.addState(ctx, "doctor.json", func(ctx context.Context) (any, error) {
-		return doctor.Run(ctx, adm, doctor.Options{Timeout: opt.Timeout / 2}) // it has two phases
+		// The doctor has two phases. A bundle must contain no records, which the error of a connector can quote.
+		return doctor.Run(ctx, adm, doctor.Options{Timeout: opt.Timeout / 2, Skip: []string{"connect"}})
 	})
 	for _, address := range c.listAdminAddresses(ctx) {
 		c.addEndpoint(ctx, address)

@@ -52,6 +52,12 @@ func clusterOperations(ctx context.Context, adm Client) (operationSet, error) {
 	return operationSet(resp.ClusterAuthorizedOperations), CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
+// MayDescribeCluster reports whether the client is known to have DESCRIBE on the cluster, with which it can list all groups.
+func MayDescribeCluster(ctx context.Context, adm Client) bool {
+	allowed, err := clusterOperations(ctx, adm)
+	return err == nil && allowed.allows(kmsg.ACLOperationDescribe)
+}
+
 // CheckAlterCluster returns kerr.ClusterAuthorizationFailed unless the client has ALTER on the cluster, which changes of
 // ACLs, users, replicas, leaders and voters need. It returns ErrNoController if there is none to make them, and also
 // fails if a request does.

@@ -46,6 +46,7 @@ func (c *Console) routes() []route {
 		post("topics/create", change, createTopic),
 		post("topics/alter", change, alterTopic),
 		get("topics/undo", adminRead, describeUndo),
+		get("topics/use", adminRead, describeTopicUse),
 		post("topics/delete", change, deleteTopic),
 
 		post("records/read", pageScan, c.readRecords),
@@ -75,6 +76,9 @@ func (c *Console) routes() []route {
 
 		getPartial("transactions", listTransactions),
 		post("transactions/terminate", change, terminateTransaction),
+
+		getPartial("clients", listClients),
+		getPartial("connectors", listConnectors),
 
 		get("mirrors", adminRead, listMirrors),
 

@@ -22,9 +22,9 @@ import (
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/security/clientconfig"
-	"github.com/travisjeffery/jocko/internal/testing/fault"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -87,7 +87,7 @@ func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client,
 		opts = append(opts, kgo.SASL(s.mechanism))
 	}
 	return client.Open(ctx, client.Options{
-		Seeds: s.opt.Seeds(), Timeout: brokerTimeout, Name: fault.ConsoleClientID, Version: client.KafkaRelease,
+		Seeds: s.opt.Seeds(), Timeout: brokerTimeout, Name: protocol.ConsoleClientID, Version: client.KafkaRelease,
 	}, opts...)
 }
 

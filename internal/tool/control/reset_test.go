@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
-	"github.com/travisjeffery/jocko/internal/testing/fault"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
@@ -241,7 +241,7 @@ func TestOnlyClientsWithStateKeepATopic(t *testing.T) {
 		f.run(`/apply topics: [{name: t}]`)
 		f.produce(f.connect("admin", kgo.DisableIdempotentWrite()), 0)
 		f.run(`/faults {"api": "Fetch", "error": "CORRUPT_MESSAGE", "count": -1}`)
-		console := f.connect("admin", kgo.ClientID(fault.ConsoleClientID), kgo.ConsumeTopics("t"))
+		console := f.connect("admin", kgo.ClientID(protocol.ConsoleClientID), kgo.ConsumeTopics("t"))
 		f.must(console.PollFetches(t.Context()).Err())
 		f.run(`
 			GET /faults/1 => "hits":0

@@ -66,6 +66,16 @@ var adviceByKind = map[health.Kind]advice{
 	health.ClientLimit:    {check: "brokers", fix: "Change the application or the broker config, as the evidence says."},
 	health.OAuthKeysStale: {check: "brokers", fix: "Check the identity provider, and the brokers' route to sasl.oauthbearer.jwks.endpoint.url."},
 	health.KeytabUnusable: {check: "brokers", fix: "Restore the keytab, and let the broker's user read it. The broker needs no restart."},
+	health.LoginFailing: {
+		check: "clients", show: "jocko user list",
+		fix: "Correct the credentials or the security settings of the application at that address, or stop it. " +
+			"The finding ends when the application has logged in, or has stopped trying.",
+	},
+	health.AccessDenied: {
+		check: "clients", show: "jocko acl list",
+		fix: "If the user should have that permission, grant it with `jocko acl create`, or remove the ACL that denies it. " +
+			"An application that lacks DESCRIBE needs READ or WRITE, which include it. Otherwise correct or stop the application at that address.",
+	},
 	health.DeadLettersBlocked: {
 		check: "brokers",
 		fix: "Correct the queue as the evidence says, and the broker writes the dead letters. Until then, the group's delivery stops at its " +

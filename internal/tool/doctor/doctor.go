@@ -155,6 +155,8 @@ var checks = []check{
 	{"corruption", checkCorruption},
 	{"groups", checkGroups},
 	{"transactions", checkTransactions},
+	{"clients", reportCauses},
+	{"connect", checkConnect},
 	{"mirrors", checkMirrors},
 	{"certificates", checkCertificates},
 	{"configs", checkConfigs},

@@ -8,6 +8,8 @@ import { Field, useAction, useForm } from "./forms";
 import { HealthBanner, HealthContext, usePollHealth } from "./health";
 import { Backup } from "./pages/backup";
 import { Broker, Brokers } from "./pages/brokers";
+import { Clients } from "./pages/clients";
+import { Connectors } from "./pages/connectors";
 import { Disks } from "./pages/disks";
 import { Group, Groups } from "./pages/groups";
 import { Mirrors, MirrorsContext } from "./pages/mirrors";
@@ -33,6 +35,8 @@ const sections: [path: string, title: string, icon: string][] = [
     "Groups",
     "M9 11a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7M3 20a6 6 0 0 1 12 0M16 4.5a3.5 3.5 0 0 1 0 6M18 14.5a6 6 0 0 1 3 5.5",
   ],
+  ["clients", "Clients", "M5 5h14v10H5zM2 19h20"],
+  ["connectors", "Connectors", "M9 3v5M15 3v5M6 8h12v4a6 6 0 0 1-12 0zM12 18v3"],
   ["transactions", "Transactions", "M4 8h15l-4-4M20 16H5l4 4"],
   ["mirrors", "Mirrors", "M9 9h11v11H9zM5 15H4V4h11v1"],
   ["disks", "Disks", "M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0"],
@@ -63,6 +67,10 @@ function CurrentPage({ path: [section, name, tab] }: { path: string[] }) {
       return <UnhealthyPartitions />;
     case "groups":
       return name !== undefined ? <Group group={name} /> : <Groups />;
+    case "clients":
+      return <Clients />;
+    case "connectors":
+      return <Connectors />;
     case "transactions":
       return <Transactions />;
     case "mirrors":

@@ -29,6 +29,7 @@ export interface GetRoutes {
   "topics/configs": ConfigView[];
   "topics/sizes": PartialResponse<TopicSizes>;
   "topics/undo": UndoView;
+  "topics/use": string[];
   "records/describe": RecordView;
   "records/download": Blob;
   "schemas": SubjectList;
@@ -38,6 +39,8 @@ export interface GetRoutes {
   "groups": PartialResponse<GroupView[]>;
   "groups/describe": PartialResponse<Group>;
   "transactions": PartialResponse<TransactionList>;
+  "clients": PartialResponse<ClientsView>;
+  "connectors": PartialResponse<ConnectorsReport>;
   "mirrors": Mirror[];
   "backup": BackupView;
   "backup/contents": BackupContents;
@@ -225,6 +228,38 @@ export interface CheckpointView {
   untrimmed: boolean;
 }
 
+export interface ClientRow {
+  user: string;
+  client_id: string;
+  software: string;
+  version: string;
+  address: string;
+  connections: number;
+  brokers: number[];
+  requests_per_second: number | null;
+  bytes_in_per_second: number;
+  bytes_out_per_second: number;
+  topics: ClientTopic[];
+  idle_ms: Int64 | null;
+  more_topics: number;
+}
+
+export interface ClientTopic {
+  topic: string;
+  write_idle_ms: Int64 | null;
+  read_idle_ms: Int64 | null;
+  bytes_in_per_second: number;
+  bytes_out_per_second: number;
+}
+
+export interface ClientsView {
+  supported: boolean;
+  restricted: boolean;
+  lacks_topics: boolean;
+  clients: ClientRow[];
+  total: number;
+}
+
 export interface Cluster {
   cluster_id: string;
   controller: number;
@@ -261,6 +296,32 @@ export interface ConfigView {
   synonyms: ConfigSynonym[];
   doc?: string;
   readable?: string;
+}
+
+export interface ConnectorsConnector {
+  name: string;
+  status_topic: string;
+  state: string;
+  worker: string;
+  since: Int64;
+  error: string;
+  trace: string;
+  tasks: ConnectorsTask[];
+}
+
+export interface ConnectorsReport {
+  connectors: ConnectorsConnector[];
+  status_topics: string[];
+  gap: string;
+}
+
+export interface ConnectorsTask {
+  id: number;
+  state: string;
+  worker: string;
+  since: Int64;
+  error: string;
+  trace: string;
 }
 
 export interface Controller {

@@ -35,6 +35,7 @@ import {
 import { Moves, useMoves } from "../operations";
 import { useMayChange } from "../permissions";
 import { href, hrefWith, useParam } from "../route";
+import { ClientTable, TopicUse } from "./clients";
 import { Connect } from "./connect";
 import { Consumers } from "./groups";
 import { MirroredNotice } from "./mirrors";
@@ -268,6 +269,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
               records: "Records",
               partitions: "Partitions",
               consumers: "Consumers",
+              clients: "Clients",
               traffic: "Traffic",
               schemas: "Schemas",
               configs: "Configs",
@@ -276,6 +278,7 @@ export function Topic({ topic, tab = "records" }: { topic: string; tab?: string 
           {tab === "records" && <Records topic={topic} version={recordsVersion} />}
           {tab === "partitions" && <Partitions topic={topic} detail={detail} sizes={sizes.data} />}
           {tab === "consumers" && <Consumers topic={topic} />}
+          {tab === "clients" && <ClientTable topic={topic} />}
           {tab === "traffic" && <HistoryCharts topic={topic} fallback={<Empty title="No history is available" />} />}
           {tab === "schemas" && <TopicSubjects topic={topic} />}
           {tab === "configs" && (
@@ -488,6 +491,7 @@ function DeleteTopic({ topic, warn, close }: { topic: string; warn(result: Delet
       apply={apply}
     >
       <p>This deletes the topic and all of its records.</p>
+      <TopicUse topic={topic} />
       <Undo topic={topic} of="deletion" />
     </ChangeForm>
   );
