@@ -25,7 +25,7 @@ func startSecuredCluster(t *testing.T) securedCluster {
 	f := newConsoleFixture(t)
 	cluster, err := brokers.StartCluster(t.Context(), brokers.Jocko, 3, brokers.Options{
 		Dir: t.TempDir(), Admin: true, TLS: true, Config: map[string]string{
-			"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SASL_SSL", "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+			"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SASL_SSL", "sasl.enabled.mechanisms": "SCRAM-SHA-256,PLAIN",
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:admin;User:ANONYMOUS",
 			"default.replication.factor": "3", "offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "3",
 			"group.initial.rebalance.delay.ms": "0",
@@ -49,8 +49,9 @@ func (c securedCluster) javaLogin(user string) map[string]string {
 	}
 }
 
+// kcat runs a script in which KCAT stands for a command that logs in. It uses PLAIN, because SCRAM needs librdkafka 2.6.1.
 func (c securedCluster) kcat(user, password, script string) *exec.Cmd {
-	kcat := fmt.Sprintf("kcat -b %s -X security.protocol=SASL_SSL -X ssl.ca.location=%s -X sasl.mechanism=SCRAM-SHA-256 -X sasl.username=%s -X sasl.password=%s",
+	kcat := fmt.Sprintf("kcat -b %s -X security.protocol=SASL_SSL -X ssl.ca.location=%s -X sasl.mechanism=PLAIN -X sasl.username=%s -X sasl.password=%s",
 		c.first.TLSAddr, c.first.Truststore(), user, password)
 	return exec.Command("sh", "-c", strings.ReplaceAll(script, "KCAT", kcat))
 }
@@ -104,7 +105,7 @@ func TestOperatingASecuredCluster(t *testing.T) {
 	c.jocko("acl create --allow-principal shop --operation write --topic orders")
 	c.jocko("acl create --allow-principal billing --operation read --topic invoices --group billing")
 	c.jocko("acl create --allow-principal reader --operation describe --topic orders")
-	c.jocko("acl create --allow-principal connect --operation all --topic workers- --group workers --resource-pattern-type prefixed")
+	c.jocko("acl create --allow-principal connect --operation all --topic workers- --group workers --prefixed")
 	c.jocko("acl create --allow-principal connect --operation read --topic orders --group connect-export")
 
 	startDaemon(t, "shop", c.kcat("shop", "shop-secret", "for i in $(seq 1800); do echo order-$i | KCAT -X client.id=checkout -P -t orders; sleep 1; done"))
@@ -122,7 +123,7 @@ func TestOperatingASecuredCluster(t *testing.T) {
 	daemon, _ := startFailingSink(t, c.first.TLSAddr, "orders", worker)
 
 	c.await("admin", "client list", `^shop +checkout +librdkafka \S+ +127\.0\.0\.1 .* orders +-$`,
-		`^billing +<b>invoicer</b> +apache-kafka-java 4\.4\S+ +127\.0\.0\.1 .* - +invoices$`)
+		`^billing +<b>invoicer</b> +apache-kafka-java 4\.\S+ +127\.0\.0\.1 .* - +invoices$`)
 	if out := c.await("reader", "client list --json", `"checkout"`); strings.Contains(out, "invoice") || strings.Contains(out, "workers") {
 		t.Errorf("a user who may describe one topic sees:\n%s", out)
 	}

@@ -210,6 +210,9 @@ func (a *applyCommand) checkDrift(cmd *cobra.Command, adm client.Client, registr
 	copies declared.Copies, result applyResult,
 ) error {
 	plan, err := declared.NewPlan(cmd.Context(), adm, registry, resources, declared.CompareByLogin(adm), copies)
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return &unknownError{err}
+	}
 	if err != nil {
 		return err
 	}
@@ -217,6 +220,10 @@ func (a *applyCommand) checkDrift(cmd *cobra.Command, adm client.Client, registr
 	undeclared := declared.FindUndeclared(cmd.Context(), adm, resources, copies)
 	result.Changes, result.Undeclared = append(result.Changes, plan.Changes()...), undeclared.List()
 	result.Notes = append(undeclared.DescribeUnread(), plan.Notes...)
+	if len(undeclared.ClusterDefaults) > 0 {
+		result.Notes = append(result.Notes, "the topics inherit these configs of the cluster, which no file can declare: "+
+			strings.Join(undeclared.ClusterDefaults, ", "))
+	}
 	for _, conflict := range plan.Conflicts {
 		result.Conflicts = append(result.Conflicts, conflict.Error())
 	}

@@ -34,10 +34,10 @@ func newConnectorList() *cobra.Command {
 reads the status topics of distributed workers, so it needs READ on those topics, and no access to a
 worker. It also works against Apache Kafka.
 
-The states are those of Connect, and NO_WORKER if the worker has left. Only a user with DESCRIBE on the
-cluster and on the workers' group sees NO_WORKER.
+The states are those of Connect, and NO_WORKER if the worker has left. To see that, you need DESCRIBE on
+the cluster and on the workers' group.
 
-The exit code is 3 if Connect uses the cluster, but its status topic was not found or not readable. A
+The exit code is 3 if a status topic was not found, or if a missing permission may hide a failure. A
 failed task does not change the exit code; use jocko doctor for that.`,
 		Example: `  jocko connector list
   jocko connector list --trace

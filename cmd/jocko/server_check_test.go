@@ -51,6 +51,9 @@ func TestServerCheckReportsWhatAStartWould(t *testing.T) {
 		{[]string{"--override", "listeners=PLAINTEXT://:9092"}, exitOK, "Warning: any client that can reach"},
 		{[]string{"--override", "audit.log.file=" + filepath.Join(parent, "audit.log")}, exitOK, "accepts"},
 		{[]string{"--override", "listeners=SSL://127.0.0.1:9092", "--override", "ssl.keystore.location=/missing.p12"}, exitError, "/missing.p12"},
+		{[]string{"--override", "audit.log.file=" + parent}, exitError, "is a directory"},
+		{[]string{"--override", "admin.listener=:9092"}, exitError, "admin.listener and listener PLAINTEXT would both listen"},
+		{[]string{"--schema-registry=9092"}, exitError, "would both listen"},
 		{[]string{"--apply", invalid}, exitError, "retention.mss"},
 	} {
 		output, code := checkServer(append(c.args, "--data", filepath.Join(parent, "data"))...)

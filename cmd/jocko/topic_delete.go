@@ -28,8 +28,8 @@ func newTopicDelete() *cobra.Command {
 		Short: "Delete topics and all of their records",
 		Long: `Delete topics and all of their records. On a terminal, the command first shows the topics' sizes, the
 groups that are reading them and the clients that have used them in the last ten minutes, and prompts
-for confirmation. --dry-run names these clients too. A deletion without a prompt names the clients
-that are still connected.
+for confirmation. --dry-run names these clients too. A deletion without a prompt names the
+applications that are still connected.
 
 If the online backup is on, the command shows how to undo the deletion. The cluster then uploads
 each topic's last records in the background, and frees its disk space afterwards. jocko backup status

@@ -10,14 +10,24 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// describeHealth names topics without checking their ACLs, like DescribeLogDirs.
-func (s *Service) describeHealth(ctx context.Context, _ Request, _ *protocol.DescribeHealthRequest,
+// describeHealth names unhealthy partitions without checking their ACLs, like DescribeLogDirs. It withholds who uses a topic.
+func (s *Service) describeHealth(ctx context.Context, rq Request, _ *protocol.DescribeHealthRequest,
 ) (*protocol.DescribeHealthResponse, error) {
 	report, err := s.CheckHealth(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &protocol.DescribeHealthResponse{Report: report.Encode()}, nil
+	encoded := report.Encode()
+	for _, cause := range encoded.Causes {
+		for i := range cause.Subjects {
+			subject := &cause.Subjects[i]
+			isAboutUse := subject.Topic != "" && subject.Partition < 0
+			if isAboutUse && !rq.Has(toDescribeTopic, subject.Topic) {
+				subject.Topic, subject.Detail = "", "it concerns a topic that you may not describe"
+			}
+		}
+	}
+	return &protocol.DescribeHealthResponse{Report: encoded}, nil
 }
 
 // historyCost is the memory of the longest history and of its encoding, in bytes, apart from the names.

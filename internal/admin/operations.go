@@ -12,7 +12,7 @@ const (
 func Operations() []Operation {
 	describe, alter := requires(toDescribeCluster), requires(toAlterCluster)
 	return []Operation{
-		query((*Service).describeHealth, describe, noArrays),
+		query((*Service).describeHealth, describe.checks("names the denied clients only of authorized topics", toDescribeTopic), noArrays),
 		query((*Service).describeHistory,
 			Access{}.checks("whichever is the subject; the ranks list only authorized resources",
 				toDescribeCluster, toDescribeTopic, toDescribeGroup),

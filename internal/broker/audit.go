@@ -20,7 +20,7 @@ func (rq *Request) auditDenial(a permission, name string, deny *acl.ACL) {
 	}
 	if !rq.hasNotedDenial { // one is enough to show a lockout, and a request can have thousands
 		rq.hasNotedDenial = true
-		rq.noteDenial(a, name)
+		rq.noteDenial(a, name, deny)
 	}
 	audit := rq.broker.audit
 	if !audit.Enabled(context.Background(), slog.LevelInfo) {

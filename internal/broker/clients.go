@@ -50,7 +50,7 @@ func (rq *Request) shortClientID() string {
 }
 
 // idleReadInterval is how often the topics of a fetch session are reported although they have no new records.
-const idleReadInterval = 5 * time.Second
+const idleReadInterval = time.Second
 
 // trackIdleReadsLocked reports the topics that the fetch's session reads without an error, because an incremental response omits the
 // partitions that have not changed. It requires fetchSession.mu.

@@ -192,7 +192,7 @@ func TestLockouts(t *testing.T) {
 	}
 }
 
-func TestLockoutEndsWithTheGrant(t *testing.T) {
+func TestDenialFollowsACLs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := startSecured(t)
@@ -200,6 +200,10 @@ func TestLockoutEndsWithTheGrant(t *testing.T) {
 		keepTrying(func() { alice.canDescribe("t") })
 		if admin.describeCauses() == "" {
 			t.Fatal("the denials were not reported")
+		}
+		admin.grant(allow("bob", auth.Describe, auth.Cluster, auth.ClusterName))
+		if got := login(t, b, "bob").describeCauses(); got != "access-denied it concerns a topic that you may not describe\n" {
+			t.Errorf("without DESCRIBE on the topic: %s", got)
 		}
 		admin.grant(allow("alice", auth.Write, auth.Topic, "t"))
 		if got := admin.describeCauses(); got != "" {

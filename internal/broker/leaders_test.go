@@ -20,6 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster/rpc"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/partition/replica"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/protocol/record"
@@ -74,7 +75,7 @@ func newTestBroker(t *testing.T, records ...metadata.Record) *testBroker {
 		Quotas: quota.NewManager(time.Second, time.Second),
 		Store:  store, Config: cfg, Controller: controller.NewClient(transport, store, active, nil),
 		Replicas: replicas, Dirs: dirs, Metrics: m, Logger: logger, Now: time.Now, Outdated: o.outdated.Load,
-		Clock: timing.NewExpiryClock(time.Now, time.Time{}),
+		Clock: timing.NewExpiryClock(time.Now, time.Time{}), Clients: clients.NewTable(),
 	})
 	o.serve(m, logger)
 	return o

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/monitor/clients"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/security/auth"
+	"github.com/travisjeffery/jocko/internal/security/auth/acl"
 	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/server"
 )
@@ -19,8 +22,9 @@ import (
 // The functions in this file select the rejections that can stop an application, and report them to Options.Lockouts.
 
 // noteFailedLogin ignores a peer that has not completed one Kafka request, because that may be a port scanner.
+// It also ignores the logins with which jocko apply compares passwords.
 func (b *Broker) noteFailedLogin(rq *Request, s *saslSession, err *sasl.Error) {
-	if s.state == awaitingVersions && rq.Header.Key != protocol.SaslHandshake {
+	if s.state == awaitingVersions && rq.Header.Key != protocol.SaslHandshake || s.clientID == protocol.PasswordCheckClientID {
 		return
 	}
 	b.Lockouts.NoteRejection(clients.Rejection{
@@ -65,28 +69,30 @@ var applicationAPIs = []protocol.Key{
 	protocol.AddPartitionsToTxn, protocol.AddOffsetsToTxn, protocol.TxnOffsetCommit, protocol.CreateTopics, protocol.DeleteRecords,
 }
 
-// isLookingAround reports whether a denial goes to the console, or to a command such as the doctor, which looks up every group and
-// topic that a list of the cluster has named.
-func (rq *Request) isLookingAround(a permission) bool {
-	isOwnTool := strings.HasPrefix(rq.ClientID(), protocol.AdminClientPrefix)
-	return rq.ClientID() == protocol.ConsoleClientID || isOwnTool && a.op == auth.Describe && rq.allows(toDescribeCluster, "")
+// isLookingAround reports whether a denial goes to the console, or to a command that only tries to look something up. The commands
+// probe for internal topics, and the doctor looks up every group and topic that a list of the cluster has named.
+func (rq *Request) isLookingAround(a permission, name string) bool {
+	isLookup := strings.HasPrefix(rq.ClientID(), protocol.AdminClientPrefix) && a.op == auth.Describe
+	isInternal := metadata.IsInternal(name) || name == registry.Topic
+	return rq.ClientID() == protocol.ConsoleClientID || isLookup && (isInternal || rq.allows(toDescribeCluster, ""))
 }
 
-// noteDenial reports a denial that can stop an application.
-func (rq *Request) noteDenial(a permission, name string) {
-	if !slices.Contains(applicationAPIs, rq.api.key) || rq.isLookingAround(a) {
+// noteDenial reports a denial that can stop an application. deny is the ACL that has matched, or nil.
+func (rq *Request) noteDenial(a permission, name string, deny *acl.ACL) {
+	if !slices.Contains(applicationAPIs, rq.api.key) || rq.isLookingAround(a, name) {
 		return
 	}
 	name = strings.Clone(name) // it may be a part of a longer string
 	store, authorizer, subject := rq.broker.Store, rq.authorizer, rq.subject
-	rq.broker.Lockouts.NoteRejection(clients.Rejection{
-		Kind: health.AccessDenied, User: subject.Principal().Name, ClientID: rq.ClientID(),
-		Address: clients.ParseAddress(rq.Conn.RemoteAddr().String()), Reason: clients.DescribePermission(a.op.String(), a.resource.String(), name),
+	r := clients.Rejection{
+		Kind: health.AccessDenied, User: subject.Principal().Name, ClientID: rq.ClientID(), Address: clients.ParseAddress(rq.Conn.RemoteAddr().String()),
 		IsResolved: func() bool {
 			if name == anyResource {
 				return authorizer.AllowsAny(store.Image().ACLIndex(), subject, a.op, a.resource)
 			}
 			return authorizer.Allows(store.Image().ACLIndex(), subject, a.op, a.on(name))
 		},
-	})
+	}
+	r.ExplainDenial(a.op, a.on(name), deny != nil)
+	rq.broker.Lockouts.NoteRejection(r)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -58,6 +59,15 @@ func (n *Node) openAuditLog(comps *components) (createFile func() error) {
 		close(created)
 		return nil
 	}
+}
+
+// checkAuditFile fails if the audit log's path is a directory. It creates nothing.
+func (n *Node) checkAuditFile() error {
+	path := config.AuditLogFile.In(n.static)
+	if info, err := os.Stat(path); err == nil && info.IsDir() && config.AuditLogEnable.In(n.static) {
+		return fmt.Errorf("%s: %s is a directory", config.AuditLogFile.Name, path)
+	}
+	return nil
 }
 
 // usesSecurity reports whether the node authenticates or authorizes any client.

@@ -32,6 +32,9 @@ func (n *Node) CheckStart(ctx context.Context) (Report, error) {
 	if err := n.checkConfig(ctx); err != nil {
 		return Report{}, err
 	}
+	if err := cmp.Or(n.checkPortsDiffer(), n.checkAuditFile()); err != nil {
+		return Report{}, err
+	}
 	found, err := n.checkOwnership()
 	if err != nil {
 		return Report{}, err

@@ -90,13 +90,17 @@ func (p *peers) bindOrSpare(key string, first, spare config.Endpoint, bind func(
 	if err == nil {
 		return nil
 	}
-	if spare.Port != 0 && (p.conf.Tunnel || p.n.env.InImage) {
+	if p.mayUseSpare(spare) {
 		if spareErr := bind(spare.Addr()); spareErr == nil {
 			p.n.env.Logger.Info("default inter-node port unavailable; using another", "key", key, "address", spare.Addr(), "error", err)
 			return nil
 		}
 	}
 	return fmt.Errorf("%s: %w", key, err)
+}
+
+func (p *peers) mayUseSpare(spare config.Endpoint) bool {
+	return spare.Port != 0 && (p.conf.Tunnel || p.n.env.InImage)
 }
 
 // bindSeedPort lets a container accept joins on Serf's default port too, if the seeds have no ports. Its own Serf port

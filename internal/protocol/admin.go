@@ -9,6 +9,10 @@ const AdminClientPrefix = "jocko"
 // requests, its denials are no lockouts, and it does not count as a user of a topic that is about to be deleted.
 const ConsoleClientID = "jocko-console"
 
+// PasswordCheckClientID is the client ID of a login that only tests whether a password is the current one. Its failure is audited, but is
+// no lockout.
+const PasswordCheckClientID = "jocko-password-check"
+
 // ErrOutdatedTool rejects a request in which the tools of 1.0.0 carried an admin operation. Its code is one that they neither
 // retry nor take for the answer of a cluster that lacks a feature.
 var ErrOutdatedTool = Reject(ErrInvalidRequest,

@@ -58,10 +58,10 @@ func (c *call) authorize(op auth.Operation, subject string) error {
 	c.registry.opt.Audit.Info("authorization denied", "principal", c.request.Principal, "address", c.request.Address,
 		"api", c.route.pattern, "operation", op.String(), "resource", resource, key, rule.String())
 	if op != auth.Describe { // consoles poll for schemas that their users may not see
-		c.registry.opt.Lockouts.NoteRejection(clients.Rejection{
-			Kind: health.AccessDenied, User: c.client.Principal().Name, Address: clients.ParseAddress(c.request.Address),
-			Reason: clients.DescribePermission(op.String(), r.Type.String(), r.Name) + " at the schema registry",
-		})
+		denial := clients.Rejection{Kind: health.AccessDenied, User: c.client.Principal().Name, Address: clients.ParseAddress(c.request.Address)}
+		denial.ExplainDenial(op, r, d.ACL != nil)
+		denial.Reason += ", at the schema registry"
+		c.registry.opt.Lockouts.NoteRejection(denial)
 	}
 	return forbidden.errorf("%s is denied the operation %v on %s.", c.request.Principal, op, resource)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -13,12 +14,13 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/security/auth"
 )
 
 // An episode of rejections is a lockout once it has minAttempts over minLockoutSpan. A person who mistypes a password makes fewer
 // attempts, although the tool may open several connections for each.
 const (
-	minAttempts    = 4
+	minAttempts    = 3
 	minLockoutSpan = 30 * time.Second
 	// attemptLength is the time within which rejections count as one attempt.
 	attemptLength = 5 * time.Second
@@ -26,6 +28,10 @@ const (
 	episodeGap = 15 * time.Minute
 	// minQuietTime is how long a lockout is reported after its latest rejection. That of a slow job is reported for two of its intervals.
 	minQuietTime = time.Minute
+
+	// maxRelapses is how often a client may fail again after it has logged in. Beyond that, it is probably two applications with the same
+	// client ID, of which one has an old password.
+	maxRelapses = 4
 
 	// maxSuspects bounds the users and addresses with episodes, and maxEpisodes the episodes of each.
 	maxSuspects = 1000
@@ -40,6 +46,7 @@ type Rejection struct {
 	Address  netip.Addr
 	// Reason is why a login failed, or the permission that is missing, such as "WRITE on topic orders".
 	Reason string
+	Topic  string // that Reason names, if any
 	// IsResolved, if not nil, reports whether the request would now succeed. It must not block.
 	IsResolved func() bool
 }
@@ -67,6 +74,8 @@ type episode struct {
 	lastAttempt       time.Time
 	interval          time.Duration // the longest between two attempts, which halves with each further attempt
 	hasOtherAddresses bool
+	hasLoggedIn       bool // since latest
+	relapses          int  // rejections that have followed a login
 }
 
 // Lockouts finds the clients that keep being rejected. It is safe for concurrent use, and a nil Lockouts notes nothing.
@@ -86,7 +95,7 @@ func (l *Lockouts) NoteRejection(r Rejection) {
 	if l == nil {
 		return
 	}
-	r.User, r.ClientID, r.Reason = copyName(r.User), copyName(r.ClientID), copyName(r.Reason)
+	r.User, r.ClientID, r.Reason, r.Topic = copyName(r.User), copyName(r.ClientID), copyName(r.Reason), copyName(r.Topic)
 	now, who := time.Now(), r.identifySuspect()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,11 +130,14 @@ func (e *episode) add(r Rejection, now time.Time) {
 		e.lastAttempt, e.interval = now, max(gap, e.interval/2)
 	}
 	e.hasOtherAddresses = e.hasOtherAddresses || r.Address != e.latest.Address
-	e.latest, e.last = r, now
+	if e.hasLoggedIn {
+		e.relapses++
+	}
+	e.latest, e.last, e.hasLoggedIn = r, now, false
 	e.count++
 }
 
-// NoteLogin ends the episodes of failed logins whose latest rejection went to the client that has now logged in. Another application
+// NoteLogin ends the lockout whose latest rejection went to the client that has now logged in. Another application
 // of the same user may still have the old password.
 func (l *Lockouts) NoteLogin(user, clientID string, address netip.Addr) {
 	if l == nil {
@@ -134,10 +146,8 @@ func (l *Lockouts) NoteLogin(user, clientID string, address netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, who := range []suspect{{kind: health.LoginFailing, user: user}, {kind: health.LoginFailing, address: address}} {
-		if slices.ContainsFunc(l.listEpisodesLocked(who), func(e *episode) bool {
-			return e.latest.Address == address && e.latest.ClientID == clientID
-		}) {
-			l.episodes.Remove(who)
+		for _, e := range l.listEpisodesLocked(who) {
+			e.hasLoggedIn = e.hasLoggedIn || e.latest.Address == address && e.latest.ClientID == clientID
 		}
 	}
 }
@@ -148,45 +158,40 @@ func (e *episode) measureQuietTime() time.Duration {
 
 func (e *episode) isLockout(now time.Time) bool {
 	isPersistent := e.attempts >= minAttempts && e.last.Sub(e.first) >= minLockoutSpan
-	hasEnded := now.Sub(e.last) > e.measureQuietTime() || e.latest.IsResolved != nil && e.latest.IsResolved()
-	return isPersistent && !hasEnded
+	hasStopped := now.Sub(e.last) > e.measureQuietTime()
+	isResolved := e.hasLoggedIn && e.relapses <= maxRelapses || e.latest.IsResolved != nil && e.latest.IsResolved()
+	return isPersistent && !hasStopped && !isResolved
 }
 
-// Faults returns a fault of the given broker for each user or address that is locked out, the most rejected first.
+// maxFaultsPerSuspect keeps a client that is denied many topics from filling the report.
+const maxFaultsPerSuspect = 3
+
+// Faults returns a fault of the given broker for each lockout, the most rejected first.
 func (l *Lockouts) Faults(broker int32) (faults []health.Fault) {
 	now := time.Now()
-	var lockouts [][]episode
+	var lockouts []episode
 	l.mu.Lock()
 	for _, who := range l.episodes.Keys() {
-		var current []episode
+		limit := len(lockouts) + maxFaultsPerSuspect
 		for _, e := range l.listEpisodesLocked(who.(suspect)) {
-			if e.isLockout(now) {
-				current = append(current, *e)
+			if len(lockouts) < limit && e.isLockout(now) {
+				lockouts = append(lockouts, *e)
 			}
-		}
-		if current != nil {
-			lockouts = append(lockouts, current)
 		}
 	}
 	l.mu.Unlock()
-	slices.SortFunc(lockouts, func(a, b []episode) int {
-		return cmp.Or(cmp.Compare(b[0].count, a[0].count), cmp.Compare(a[0].latest.User, b[0].latest.User))
+	slices.SortStableFunc(lockouts, func(a, b episode) int {
+		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.latest.User, b.latest.User))
 	})
-	for _, episodes := range lockouts[:min(len(lockouts), health.MaxSubjects)] {
-		subject := health.Subject{Broker: broker, Detail: describeLockout(episodes, now)}
-		faults = append(faults, health.Fault{Kind: episodes[0].latest.Kind, Subject: subject})
+	for i := range lockouts[:min(len(lockouts), health.MaxSubjects)] {
+		e := &lockouts[i]
+		faults = append(faults, health.Fault{Kind: e.latest.Kind, Subject: health.Subject{Broker: broker, Topic: e.latest.Topic, Detail: e.describe(now)}})
 	}
 	return faults
 }
 
-// describeLockout describes the first of a suspect's episodes, and names the reasons of all.
-func describeLockout(episodes []episode, now time.Time) string {
-	e := &episodes[0]
-	who := "a client"
-	if e.latest.User != "" {
-		who = fmt.Sprintf("user %q", e.latest.User)
-	}
-	who += " at " + e.latest.Address.String()
+func (e *episode) describe(now time.Time) string {
+	who := e.latest.describeUser() + " at " + e.latest.Address.String()
 	if e.hasOtherAddresses {
 		who += " and other addresses"
 	}
@@ -197,16 +202,32 @@ func describeLockout(episodes []episode, now time.Time) string {
 	if e.latest.Kind == health.LoginFailing {
 		return fmt.Sprintf("%s has failed to log in %s: %s", who, when, e.latest.Reason)
 	}
-	var missing []string
-	for i := range episodes {
-		missing = append(missing, episodes[i].latest.Reason)
-	}
-	return fmt.Sprintf("%s was denied %s: it lacks %s", who, when, health.Abbreviate(missing, 3))
+	return fmt.Sprintf("%s was denied %s: it lacks %s", who, when, e.latest.Reason)
 }
 
-// DescribePermission returns the Reason of a denial. The operation and the type of the resource are Kafka's names.
-func DescribePermission(operation, resourceType, name string) string {
-	return fmt.Sprintf("%s on %s %.200q", operation, resourceType, name)
+// plainName matches the usual names of users, but no generated password.
+var plainName = regexp.MustCompile(`^[a-z._@-]+[0-9]{0,2}$`)
+
+// describeUser shortens the name of an unknown user that may be a password, as in a client whose two settings are swapped.
+func (r *Rejection) describeUser() string {
+	switch {
+	case r.User == "":
+		return "a client"
+	case strings.HasPrefix(r.Reason, "unknown user") && !plainName.MatchString(r.User):
+		return fmt.Sprintf("a user whose name begins with %.3q", r.User)
+	}
+	return fmt.Sprintf("user %q", r.User)
+}
+
+// ExplainDenial sets Reason and Topic. hasDeny means that an ACL with the permission DENY has matched.
+func (r *Rejection) ExplainDenial(op auth.Operation, resource auth.Resource, hasDeny bool) {
+	r.Reason = fmt.Sprintf("%v on %v %.150q", op, resource.Type, resource.Name)
+	if hasDeny {
+		r.Reason += ", which an ACL denies"
+	}
+	if resource.Type == auth.Topic {
+		r.Topic = resource.Name
+	}
 }
 
 // ParseAddress returns the IP address in host:port, or the zero Addr if there is none.

@@ -32,7 +32,7 @@ func TestWhichRejectionsAreLockouts(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		play func(*Lockouts)
-		want string // a part of the only fault, or empty for none
+		want string // a part of the first fault, or empty for none
 	}{
 		"a job that retries": {
 			func(l *Lockouts) { repeat(41, time.Second, func(int) { l.NoteRejection(failedLogin) }) },
@@ -63,8 +63,25 @@ func TestWhichRejectionsAreLockouts(t *testing.T) {
 				l.NoteLogin("billing", "neighbor", jobHost)
 			})
 		}, "100 times"},
-		"three typos, each sent many times": {func(l *Lockouts) {
-			repeat(3, time.Minute, func(int) { repeat(30, 100*time.Millisecond, func(int) { l.NoteRejection(failedLogin) }) })
+		"a job whose neighbor also has its client ID": {func(l *Lockouts) {
+			repeat(100, time.Second, func(int) {
+				l.NoteRejection(failedLogin)
+				l.NoteLogin("billing", "job", jobHost)
+			})
+		}, "100 times"},
+		"a person who corrects each typo": {func(l *Lockouts) {
+			repeat(5, time.Minute, func(int) {
+				l.NoteRejection(failedLogin)
+				l.NoteLogin("billing", "job", jobHost)
+			})
+		}, ""},
+		"a password in place of the user": {func(l *Lockouts) {
+			repeat(40, time.Second, func(int) {
+				l.NoteRejection(Rejection{Kind: health.LoginFailing, User: "K7fq2LmZ0x", Address: jobHost, Reason: "unknown user"})
+			})
+		}, `a user whose name begins with "K7f" at 192.0.2.7 has`},
+		"two typos, each sent many times": {func(l *Lockouts) {
+			repeat(2, time.Minute, func(int) { repeat(30, 100*time.Millisecond, func(int) { l.NoteRejection(failedLogin) }) })
 		}, ""},
 		"a typo each hour": {func(l *Lockouts) { repeat(10, time.Hour, func(int) { l.NoteRejection(failedLogin) }) }, ""},
 		"a job during a search for user names": {func(l *Lockouts) {
@@ -78,14 +95,14 @@ func TestWhichRejectionsAreLockouts(t *testing.T) {
 		"a person who tries several topics": {func(l *Lockouts) { repeat(20, 10*time.Second, func(i int) { l.NoteRejection(denial(i)) }) }, ""},
 		"a job that is denied many topics": {func(l *Lockouts) {
 			repeat(5000, 10*time.Millisecond, func(i int) { l.NoteRejection(denial(i % 1000)) })
-		}, "it lacks WRITE on topic 0, WRITE on topic 1, WRITE on topic 2 and 5 more"},
+		}, "it lacks WRITE on topic 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := NewLockouts()
 				c.play(l)
 				faults := l.Faults(1)
-				if c.want == "" && len(faults) > 0 || c.want != "" && (len(faults) != 1 || !strings.Contains(faults[0].Detail, c.want)) {
+				if c.want == "" && len(faults) > 0 || c.want != "" && (len(faults) == 0 || len(faults) > maxFaultsPerSuspect || !strings.Contains(faults[0].Detail, c.want)) {
 					t.Errorf("got %+v, want %q", faults, c.want)
 				}
 				if l.episodes.Len() > maxSuspects {

@@ -127,6 +127,8 @@ type Subject struct {
 	Dir       string       `json:"dir,omitempty"`
 	Partition *PartitionID `json:"partition,omitempty"`
 	Detail    string       `json:"detail,omitempty"` // for operators
+	// Topic is set if Detail is about a client's use of that topic. Only those who may describe the topic get such a Detail.
+	Topic string `json:"topic,omitempty"`
 	// IsController is set by Assess if Broker is a dedicated controller.
 	IsController bool `json:"is_controller,omitempty"`
 }

@@ -26,7 +26,7 @@ func (c *Cause) encode() protocol.HealthReportCause {
 		Kind: string(c.Kind), Status: string(c.Status), Summary: c.Summary, FaultCount: int32(c.Faults),
 	}
 	for _, s := range c.Subjects {
-		topic, partition := encodePartition(s.Partition)
+		topic, partition := s.encodeTopic()
 		out.Subjects = append(out.Subjects, protocol.HealthReportSubject{
 			BrokerId: s.Broker, LogDir: s.Dir, Topic: topic, Partition: partition, Detail: s.Detail, IsController: s.IsController,
 		})
@@ -60,7 +60,9 @@ func decodeCause(in *protocol.HealthReportCause) Cause {
 		Subjects: []Subject{}, Symptoms: []Symptom{},
 	}
 	for _, s := range in.Subjects {
-		c.Subjects = append(c.Subjects, Subject{s.BrokerId, s.LogDir, decodePartition(s.Topic, s.Partition), s.Detail, s.IsController})
+		subject := Subject{Broker: s.BrokerId, Dir: s.LogDir, Detail: s.Detail, IsController: s.IsController}
+		subject.decodeTopic(s.Topic, s.Partition)
+		c.Subjects = append(c.Subjects, subject)
 	}
 	for _, s := range in.Symptoms {
 		symptom := Symptom{Condition: Condition(s.Condition)}
@@ -78,7 +80,7 @@ func EncodeFaults(faults []Fault) *protocol.DescribeFaultsResponse {
 	resp := new(protocol.DescribeFaultsResponse)
 	for _, f := range faults {
 		out := wireFault{Kind: string(f.Kind), BrokerId: f.Broker, LogDir: f.Dir, Detail: f.Detail}
-		out.Topic, out.Partition = encodePartition(f.Partition)
+		out.Topic, out.Partition = f.encodeTopic()
 		for _, p := range f.Replicas {
 			out.Replicas = append(out.Replicas, protocol.DescribeFaultsResponseAffectedReplica(p))
 		}
@@ -91,9 +93,8 @@ func EncodeFaults(faults []Fault) *protocol.DescribeFaultsResponse {
 func DecodeFaults(resp *protocol.DescribeFaultsResponse) (faults []Fault) {
 	for i := range resp.Faults {
 		in := &resp.Faults[i]
-		f := Fault{Kind: Kind(in.Kind), Subject: Subject{
-			Broker: in.BrokerId, Dir: in.LogDir, Partition: decodePartition(in.Topic, in.Partition), Detail: in.Detail,
-		}}
+		f := Fault{Kind: Kind(in.Kind), Subject: Subject{Broker: in.BrokerId, Dir: in.LogDir, Detail: in.Detail}}
+		f.decodeTopic(in.Topic, in.Partition)
 		for _, p := range in.Replicas {
 			f.Replicas = append(f.Replicas, PartitionID(p))
 		}
@@ -102,18 +103,19 @@ func DecodeFaults(resp *protocol.DescribeFaultsResponse) (faults []Fault) {
 	return faults
 }
 
-func encodePartition(p *PartitionID) (topic string, partition int32) {
-	if p == nil {
-		return "", -1
+func (s *Subject) encodeTopic() (topic string, partition int32) {
+	if s.Partition == nil {
+		return s.Topic, -1
 	}
-	return p.Topic, p.Partition
+	return s.Partition.Topic, s.Partition.Partition
 }
 
-func decodePartition(topic string, partition int32) *PartitionID {
+func (s *Subject) decodeTopic(topic string, partition int32) {
 	if partition < 0 {
-		return nil
+		s.Topic = topic
+	} else {
+		s.Partition = &PartitionID{topic, partition}
 	}
-	return &PartitionID{topic, partition}
 }
 
 func copyIDs(ids []int32) []int32 { return append([]int32{}, ids...) }

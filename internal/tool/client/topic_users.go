@@ -22,7 +22,10 @@ const (
 // DescribeTopicUse returns, by topic, a sentence for each client that has recently used one of the topics, for those who are about
 // to delete them. It leaves out the console, in which they have probably just looked at the records. A further sentence says so if
 // clients may be missing. The result is empty for Apache Kafka. It does not fail, so that it cannot prevent a deletion.
-func DescribeTopicUse(ctx context.Context, adm Client, topics []string, onlyConnected bool) map[string][]string {
+//
+// onlyRunning is for a script's deletion. It also leaves out the clients that have disconnected, and Jocko's own commands: a broker may
+// not have noticed yet that the script's previous command has exited.
+func DescribeTopicUse(ctx context.Context, adm Client, topics []string, onlyRunning bool) map[string][]string {
 	ctx, cancel := context.WithTimeout(ctx, min(topicUseTimeout, adm.Timeout()/3))
 	defer cancel()
 	sentences := make(map[string][]string)
@@ -32,7 +35,7 @@ func DescribeTopicUse(ctx context.Context, adm Client, topics []string, onlyConn
 	}
 	if list != nil {
 		isOmitted := func(c ConnectedClient) bool {
-			return c.ClientID == protocol.ConsoleClientID || onlyConnected && c.Connections == 0
+			return c.ClientID == protocol.ConsoleClientID || onlyRunning && (c.Connections == 0 || c.Software == softwareName)
 		}
 		for _, c := range slices.DeleteFunc(list.Clients, isOmitted) {
 			for _, t := range c.Topics {

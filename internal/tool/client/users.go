@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	kgosasl "github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/security/auth"
 	"github.com/travisjeffery/jocko/internal/security/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/security/clientconfig"
@@ -113,7 +114,7 @@ func TryLogin(ctx context.Context, adm Client, mechanism, user, password string)
 		return err
 	}
 	dial := adm.Wire.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error)) // includes TLS
-	o := Options{Seeds: adm.Wire.OptValue(kgo.SeedBrokers).([]string), Timeout: adm.Timeout(), Name: softwareName, Version: KafkaRelease}
+	o := Options{Seeds: adm.Wire.OptValue(kgo.SeedBrokers).([]string), Timeout: adm.Timeout(), Name: protocol.PasswordCheckClientID, Version: KafkaRelease}
 	c, err := Open(ctx, o, kgo.Dialer(dial), kgo.SASL(login))
 	if err == nil {
 		c.Close()

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -25,8 +26,9 @@ const (
 type Report struct {
 	Connectors   []Connector `json:"connectors"`    // by status topic and name
 	StatusTopics []string    `json:"status_topics"` // that were read; each belongs to one Connect cluster
-	// Gap says why connectors may be missing although every broker has responded, or is empty.
-	Gap string `json:"gap"`
+	// Gap says why connectors or failures may be missing although every broker has responded, or is empty.
+	Gap             string `json:"gap"`
+	LacksPermission bool   `json:"lacks_permission"` // that is the reason for Gap
 }
 
 // A Connector is the last status of a connector and its tasks.
@@ -91,19 +93,19 @@ func List(ctx context.Context, adm client.Client, opt Options) (*Report, error) 
 			report.Connectors = append(report.Connectors, connectors...)
 		}
 	}
-	workers.markAbandoned(ctx, adm, report.Connectors)
-	if isSearch && len(report.StatusTopics) < len(workers.groups) {
-		report.Gap = describeGap(workers.groups, unreadable)
+	knowsWorkers := workers.markAbandoned(ctx, adm, report.Connectors)
+	switch {
+	case len(unreadable) > 0:
+		report.LacksPermission = true
+		report.Gap = fmt.Sprintf("you lack READ on %s, which may be a status topic of Kafka Connect", health.Abbreviate(unreadable, 3))
+	case !knowsWorkers:
+		report.LacksPermission = true
+		report.Gap = "a worker may have stopped, which you cannot see without DESCRIBE on the cluster and on the workers' group"
+	case isSearch && len(report.StatusTopics) < len(workers.groups):
+		report.Gap = fmt.Sprintf("Kafka Connect has the groups %q, but not every group's status topic was found; "+
+			"name its status.storage.topic with `jocko connector list --status-topic`", workers.groups)
 	}
 	return report, incomplete.Err()
-}
-
-func describeGap(groups, unreadable []string) string {
-	if len(unreadable) > 0 {
-		return fmt.Sprintf("Kafka Connect uses this cluster, but you lack READ on its probable status topic: %s", unreadable[0])
-	}
-	return fmt.Sprintf("the status topic of a Kafka Connect group (of %q) was not found; "+
-		"name its status.storage.topic with `jocko connector list --status-topic`, for which you need READ on it", groups)
 }
 
 func compareTasks(a, b Task) int { return cmp.Compare(a.ID, b.ID) }

@@ -46,8 +46,8 @@ func findWorkers(ctx context.Context, adm client.Client) *workerSet {
 }
 
 // markAbandoned sets the state NoWorker where a connector or a task should run, but its worker is known to have left. It skips the
-// copies of a mirror, whose workers belong to another cluster.
-func (w *workerSet) markAbandoned(ctx context.Context, adm client.Client, connectors []Connector) {
+// copies of a mirror, whose workers belong to another cluster. It returns false if a worker was not found, but ACLs may hide its group.
+func (w *workerSet) markAbandoned(ctx context.Context, adm client.Client, connectors []Connector) (isCertain bool) {
 	abandoned := make(map[string][]*Status) // by status topic
 	for i := range connectors {
 		c := &connectors[i]
@@ -61,8 +61,11 @@ func (w *workerSet) markAbandoned(ctx context.Context, adm client.Client, connec
 			}
 		}
 	}
-	if len(abandoned) == 0 || !client.MayDescribeCluster(ctx, adm) { // otherwise ACLs may hide the workers' group
-		return
+	if len(abandoned) == 0 {
+		return true
+	}
+	if !client.MayDescribeCluster(ctx, adm) {
+		return false
 	}
 	mirrors, _ := client.ListMirrorsIfSupported(ctx, adm) // without the list, a copy is reported too
 	for _, m := range mirrors {
@@ -77,6 +80,7 @@ func (w *workerSet) markAbandoned(ctx context.Context, adm client.Client, connec
 			s.State = NoWorker
 		}
 	}
+	return true
 }
 
 func (w *workerSet) hasLostWorker(s *Status) bool {

@@ -20,14 +20,20 @@ func ParseDirectory(dir string, environ []string) (*Resources, error) {
 	}
 	var merged File
 	var errs []error
+	pathByScope := make(map[bool]string) // by Scope.isWholeCluster
 	for _, path := range paths {
 		f, err := readPart(path, environ)
 		if err == nil {
+			pathByScope[f.isWholeCluster()] = path
 			err = merged.merge(f)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", path, err))
 		}
+	}
+	if len(pathByScope) > 1 {
+		errs = append(errs, fmt.Errorf("%s has only_topics and %s has not, so it is unclear whether the directory describes the whole cluster: "+
+			"remove the line, or add it to every file", pathByScope[false], pathByScope[true]))
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)

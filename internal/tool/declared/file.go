@@ -200,6 +200,8 @@ func checkValues(n *yaml.Node, parent string) error {
 		value := cmp.Or(child.Alias, child)
 		isEmpty := value.ShortTag() == "!!str" && value.Value == ""
 		switch {
+		case parent == "" && key.Value == "only_topics" && len(value.Content) == 0:
+			errs = append(errs, fmt.Errorf("line %d: only_topics needs a list of patterns: to cover the whole cluster, remove the line", key.Line))
 		case parent == "":
 		case value.ShortTag() == "!!null" && key.Value != "configs", isEmpty && parent != "configs":
 			errs = append(errs, fmt.Errorf("line %d: %s has no value", key.Line, key.Value))

@@ -90,16 +90,24 @@ func (p *Plan) removeACLs(ctx context.Context, u *Undeclared) error {
 	if err != nil {
 		return fmt.Errorf("cannot find out which ACLs this command needs: %w", err)
 	}
-	isNeeded := findNeededACLs(u.allACLs, operator)
+	authorizer, _, err := client.DescribeAuthorizer(ctx, p.adm) // if its settings are hidden, the operator counts as no super user
+	if err != nil {
+		return fmt.Errorf("cannot find out which ACLs this command needs: %w", err)
+	}
+	isNeeded := findNeededACLs(u.allACLs, operator, slices.Contains(authorizer.SuperUsers, auth.ParsePrincipal(operator)))
 	removed := slices.DeleteFunc(slices.Clone(u.acls), isNeeded)
 	u.acls = slices.DeleteFunc(u.acls, func(a acl.ACL) bool { return !isNeeded(a) })
 	if len(u.acls) > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("kept %s that your own access may depend on: declare them, or run `jocko acl delete`",
 			client.Plural(int64(len(u.acls)), "undeclared ACL")))
 	}
+	var warning string
+	if authorizer.AllowIfNoACL {
+		warning = "allow.everyone.if.no.acl.found opens a resource to every user when its last ACL is removed"
+	}
 	// If only some ACLs are removed, the rest must not allow more than before or after.
 	slices.SortStableFunc(removed, func(a, b acl.ACL) int { return cmp.Compare(b.Permission, a.Permission) })
-	describe := func(a acl.ACL) Change { return Change{Action: Remove, Kind: "acl", Name: a.String()} }
+	describe := func(a acl.ACL) Change { return Change{Action: Remove, Kind: "acl", Name: a.String(), Warning: warning} }
 	addBatches(p, removed, batchSize, describe, func(ctx context.Context, acls []acl.ACL, validateOnly bool) (map[string]error, error) {
 		if validateOnly {
 			return nil, client.CheckAlterCluster(ctx, p.adm)
@@ -119,9 +127,9 @@ func (p *Plan) removeACLs(ctx context.Context, u *Undeclared) error {
 // findNeededACLs returns a function that reports whether the operator may be locked out without an ACL. operator is "" if the cluster does
 // not say who that is. Every principal that administers the cluster then counts, and so do Kafka's brokers.
 //
-// No client knows its groups, so every group that administers the cluster counts too. Of the ACLs for all users, only those count that
-// administer the cluster.
-func findNeededACLs(all []acl.ACL, operator string) func(acl.ACL) bool {
+// No client knows its groups, so every group that administers the cluster counts too. An ACL for all users counts if it administers
+// the cluster, and otherwise unless the operator is a super user or has the same permission by name.
+func findNeededACLs(all []acl.ACL, operator string, isSuperUser bool) func(acl.ACL) bool {
 	administers := func(a acl.ACL) bool {
 		isBrokers := operator == "" && a.Operation == auth.ClusterAction
 		return a.Permission == acl.Allow && a.Type == auth.Cluster && (a.Operation == auth.Alter || a.Operation == auth.All || isBrokers)
@@ -133,7 +141,18 @@ func findNeededACLs(all []acl.ACL, operator string) func(acl.ACL) bool {
 			mayBeOperator[a.Principal] = true
 		}
 	}
+	own := slices.DeleteFunc(slices.Clone(all), func(a acl.ACL) bool { return a.Permission != acl.Allow || !mayBeOperator[a.Principal] })
 	return func(a acl.ACL) bool {
-		return a.Permission == acl.Allow && mayBeOperator[a.Principal] || a.Principal == allUsers && administers(a)
+		if a.Principal != allUsers || a.Permission != acl.Allow {
+			return a.Permission == acl.Allow && mayBeOperator[a.Principal]
+		}
+		return administers(a) || !isSuperUser && !slices.ContainsFunc(own, func(other acl.ACL) bool { return includes(other, a) })
 	}
+}
+
+// includes reports whether an ACL evidently allows all that another does, apart from the principal.
+func includes(a, other acl.ACL) bool {
+	hasResource := a.Pattern == acl.Literal && a.Name == acl.Wildcard || a.Pattern == other.Pattern && a.Name == other.Name
+	hasOperation := a.Operation == auth.All || a.Operation == other.Operation
+	return a.Type == other.Type && hasResource && hasOperation && (a.Host == acl.Wildcard || a.Host == other.Host)
 }

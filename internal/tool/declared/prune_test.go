@@ -24,12 +24,24 @@ func TestPruningKeepsWhatTheOperatorMayNeed(t *testing.T) {
 	for operator, want := range map[string][]int{"User:me": {0, 1, 4, 5, 7}, "": {0, 1, 2, 4, 5, 7, 9}} {
 		var kept []int
 		for i, a := range all {
-			if findNeededACLs(all, operator)(a) {
+			if findNeededACLs(all, operator, false)(a) {
 				kept = append(kept, i)
 			}
 		}
 		if !slices.Equal(kept, want) {
 			t.Errorf("for the operator %q, the ACLs %v are kept, want %v", operator, kept, want)
 		}
+	}
+}
+
+func TestPruningKeepsAnACLForAllUsersThatTheOperatorNeeds(t *testing.T) {
+	administer := acl.ACL{Principal: "User:me", Type: auth.Cluster, Operation: auth.All, Permission: acl.Allow}
+	forAll := acl.ACL{Principal: "User:*", Type: auth.Topic, Name: "*", Pattern: acl.Literal, Host: "*", Operation: auth.All, Permission: acl.Allow}
+	all := []acl.ACL{administer, forAll}
+	if !findNeededACLs(all, "User:me", false)(forAll) {
+		t.Error("the operator loses all topics")
+	}
+	if findNeededACLs(all, "User:me", true)(forAll) {
+		t.Error("a super user cannot prune the ACL")
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/security/auth"
@@ -21,6 +22,8 @@ import (
 type Undeclared struct {
 	// Unread has the reason for each kind of resource that could not be listed, by Change.Kind.
 	Unread map[string]error
+	// ClusterDefaults has the topics' defaults that were changed for the whole cluster, as key=value. No file can declare those.
+	ClusterDefaults []string
 
 	topics, users []string
 	configs       []Topic // of declared topics
@@ -38,8 +41,21 @@ func FindUndeclared(ctx context.Context, adm client.Client, r *Resources, copies
 		u.Unread["user"] = u.findUsers(ctx, adm, r)
 		u.Unread["quota"] = u.findQuotas(ctx, adm, r)
 	}
+	u.findClusterDefaults(ctx, adm)
 	maps.DeleteFunc(u.Unread, func(_ string, err error) bool { return err == nil })
 	return u
+}
+
+func (u *Undeclared) findClusterDefaults(ctx context.Context, adm client.Client) {
+	cluster := []client.ConfigResource{{Kind: kmsg.ConfigResourceTypeBroker}}
+	described, _ := client.DescribeConfigs(ctx, adm, cluster, nil, false) // they only add a note, so they need no permission
+	for _, resource := range described {
+		for _, c := range resource.Configs {
+			if strings.HasPrefix(c.Key, "log.") && c.Value != nil {
+				u.ClusterDefaults = append(u.ClusterDefaults, c.Key+"="+*c.Value)
+			}
+		}
+	}
 }
 
 func (u *Undeclared) findTopics(ctx context.Context, adm client.Client, r *Resources, copies Copies) error {

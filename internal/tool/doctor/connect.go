@@ -6,12 +6,13 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/connectors"
 )
 
-// checkConnect reports the connectors and tasks of Kafka Connect that have failed, or have lost their worker. A user who may not read
-// the status topic skips the check without making the cluster's status unknown, because monitoring needs no permission to read records.
+// checkConnect reports the connectors and tasks of Kafka Connect that have failed, or have lost their worker.
 func checkConnect(ctx context.Context, c *cluster, r *result) error {
 	topics := []string{}
 	for i := range c.partitions {
@@ -47,7 +48,9 @@ func checkConnect(ctx context.Context, c *cluster, r *result) error {
 		f.show("jocko connector list")
 		r.addFinding(f)
 	}
-	if report.Gap != "" {
+	if report.LacksPermission {
+		r.skip(client.WithMessage(kerr.TopicAuthorizationFailed, report.Gap))
+	} else if report.Gap != "" {
 		r.skip(inapplicable(report.Gap))
 	}
 	return err

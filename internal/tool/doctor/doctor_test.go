@@ -448,7 +448,7 @@ func TestMissingPermissions(t *testing.T) {
 				denied = append(denied, s.Check)
 			}
 		}
-		if got := strings.Join(denied, " "); got != "brokers quorum partitions replication-factor balance disks corruption groups transactions mirrors" {
+		if got := strings.Join(denied, " "); got != "brokers quorum partitions replication-factor balance disks corruption groups transactions clients mirrors" {
 			t.Errorf("unauthorized checks: %s", got)
 		}
 	})

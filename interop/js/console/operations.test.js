@@ -9,15 +9,15 @@ test("clients are listed, filtered and named before a deletion", async (t) => {
   const tab = await Tab.open(t, url, "admin");
   await tab.click("Clients");
   await tab.see("checkout", "<b>invoicer</b>", /^librdkafka /, /^apache-kafka-java /);
-  await tab.check("clients");
+  assert.deepEqual(await tab.check("clients"), []);
   await tab.click("billing");
-  await tab.seeRows("Clients", [0, 1, 9, 10], [["<b>invoicer</b>", "billing", "–", "invoices"]]);
+  await tab.seeRows("Clients", [1, 2], [["billing127.0.0.1", "reads invoices"]]);
   await tab.click("Show all users");
   await tab.fill({ "Search clients": "CHECKOUT" });
-  await tab.seeRows("Clients", [0, 9], [["checkout", "orders"]]);
+  await tab.seeRows("Clients", [1, 2], [["shop127.0.0.1", "writes orders"]]);
 
   await tab.go("topics/invoices/clients");
-  await tab.seeRows("Clients", [0], [["<b>invoicer</b>"]]);
+  await tab.seeRows("Clients", [1], [["billing127.0.0.1"]]);
   await tab.click("Delete");
   await tab.see('Client "<b>invoicer</b>" of user "billing"');
   await tab.check("delete-used-topic");

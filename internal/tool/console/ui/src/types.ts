@@ -313,6 +313,7 @@ export interface ConnectorsReport {
   connectors: ConnectorsConnector[];
   status_topics: string[];
   gap: string;
+  lacks_permission: boolean;
 }
 
 export interface ConnectorsTask {
@@ -640,6 +641,7 @@ export interface HealthSubject {
   dir?: string;
   partition?: HealthPartitionID;
   detail?: string;
+  topic?: string;
   is_controller?: boolean;
 }
 

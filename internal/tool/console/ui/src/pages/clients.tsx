@@ -14,9 +14,9 @@ import {
   TopicLink,
   useSearch,
 } from "../components";
-import { formatBytes, formatCompact, formatCount, formatDuration } from "../format";
-import { href, hrefWith, useParam } from "../route";
-import type { ClientRow } from "../types";
+import { escapeText, formatBytes, formatCompact, formatCount, formatDuration } from "../format";
+import { hrefWith, useParam } from "../route";
+import type { ClientRow, ClientTopic } from "../types";
 
 export function Clients() {
   return (
@@ -26,19 +26,25 @@ export function Clients() {
   );
 }
 
-function TopicLinks({ topics, more }: { topics: string[]; more: boolean }) {
-  if (topics.length === 0) return <>{more ? "…" : "–"}</>;
+/** Lists the topics that a client writes, or those that it reads. */
+function TopicLine({ verb, topics }: { verb: string; topics: ClientTopic[] }) {
+  if (topics.length === 0) return null;
   return (
-    <span>
-      {topics.map((topic, i) => [i > 0 && ", ", <TopicLink topic={topic} />])}
-      {more && ", …"}
-    </span>
+    <div>
+      <span class="muted">{verb}</span> {topics.map((t, i) => [i > 0 && ", ", <TopicLink topic={t.topic} />])}
+    </div>
   );
 }
 
-function listTopics(client: ClientRow, idleTime: "write_idle_ms" | "read_idle_ms") {
-  const topics = client.topics.filter((t) => t[idleTime] !== null).map((t) => t.topic);
-  return <TopicLinks topics={topics} more={client.more_topics > 0} />;
+function Topics({ client: { topics, more_topics } }: { client: ClientRow }) {
+  if (topics.length === 0) return <>–</>;
+  return (
+    <div>
+      <TopicLine verb="writes" topics={topics.filter((t) => t.write_idle_ms !== null)} />
+      <TopicLine verb="reads" topics={topics.filter((t) => t.read_idle_ms !== null)} />
+      {more_topics > 0 && <div class="muted">and {formatCount(more_topics)} more</div>}
+    </div>
+  );
 }
 
 function formatRate(bytesPerSecond: number): string {
@@ -97,22 +103,29 @@ export function ClientTable({ topic }: { topic?: string }) {
                   )
                 }
                 columns={[
-                  { title: "Client ID", sort: (c) => c.client_id, cell: (c) => <Name text={c.client_id} /> },
+                  {
+                    title: "Client",
+                    sort: (c) => c.client_id,
+                    cell: (c) => (
+                      <div>
+                        <Name text={c.client_id} />
+                        <div class="muted">{escapeText(`${c.software} ${c.version}`)}</div>
+                      </div>
+                    ),
+                  },
                   {
                     title: "User",
                     sort: (c) => c.user,
                     cell: (c) => (
-                      <a href={hrefWith({ user: c.user })}>
-                        <Name text={c.user} />
-                      </a>
+                      <div>
+                        <a href={hrefWith({ user: c.user })}>
+                          <Name text={c.user} />
+                        </a>
+                        <div class="muted">{c.address}</div>
+                      </div>
                     ),
                   },
-                  {
-                    title: "Software",
-                    sort: (c) => `${c.software} ${c.version}`,
-                    cell: (c) => (c.software ? <Name text={`${c.software} ${c.version}`} /> : "–"),
-                  },
-                  { title: "Address", sort: (c) => c.address, cell: (c) => c.address },
+                  { title: "Topics", wide: true, cell: (c) => <Topics client={c} /> },
                   {
                     title: "Connections",
                     kind: "number",
@@ -143,8 +156,6 @@ export function ClientTable({ topic }: { topic?: string }) {
                     sort: (c) => Number(c.idle_ms ?? Infinity),
                     cell: (c) => (c.idle_ms === null ? "–" : formatDuration(Math.floor(Number(c.idle_ms) / 1000))),
                   },
-                  { title: "Writes", wide: true, cell: (c) => listTopics(c, "write_idle_ms") },
-                  { title: "Reads", wide: true, cell: (c) => listTopics(c, "read_idle_ms") },
                 ]}
               />
             </>
@@ -164,7 +175,7 @@ export function TopicUse({ topic }: { topic: string }) {
   return (
     <Notice tone="warning">
       <div>
-        This topic may still be <a href={href(["topics", topic, "clients"])}>in use</a>:
+        This topic may still be in use:
         <ul>
           {data.map((sentence) => (
             <li>
