@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -95,22 +98,38 @@ func measureClientTracking(ctx context.Context, c *scaleCluster) error {
 	}
 	e := *c.env
 	e.broker, e.brokers = c.all[0], c.all
-	var report bytes.Buffer
-	profile := exec.CommandContext(ctx, "go", "tool", "pprof", "-top", "-nodefraction=0", "-focus", `monitor/clients\.|\.trackRequest$`,
-		"-seconds", strconv.Itoa(max(int(e.length().Seconds()), 1)), url+"debug/pprof/profile")
-	profile.Env, profile.Stdout = append(profile.Environ(), "PPROF_TMPDIR="+filepath.Join(e.dir, "profiles")), &report
-	if err := profile.Start(); err != nil {
-		return err
-	}
+	profile := filepath.Join(e.dir, "cpu.pprof")
+	downloaded := make(chan error, 1)
+	go func() {
+		downloaded <- saveProfile(ctx, fmt.Sprint(url, "debug/pprof/profile?seconds=", max(int(e.length().Seconds()), 1)), profile)
+	}()
 	produced, err := unbatched(trackedProducers, 16, 1, nil)(ctx, &e)
-	if err := errors.Join(err, profile.Wait()); err != nil {
+	if err := errors.Join(err, <-downloaded); err != nil {
 		return err
 	}
-	share := regexp.MustCompile(`accounting for \S+ ([\d.]+)% of`).FindSubmatch(report.Bytes())
+	report, err := exec.CommandContext(ctx, "go", "tool", "pprof", "-top", "-nodefraction=0", "-focus", `monitor/clients\.|\.trackRequest$`, profile).Output()
+	if err != nil {
+		return fmt.Errorf("pprof: %w", err)
+	}
+	share := regexp.MustCompile(`accounting for \S+ ([\d.]+)% of`).FindSubmatch(report)
 	if share == nil {
-		return fmt.Errorf("unexpected output of pprof: %s", &report)
+		return fmt.Errorf("unexpected output of pprof: %s", report)
 	}
 	c.values = values{"records/s": produced["records/s"]}
 	c.values["CPU %"], err = strconv.ParseFloat(string(share[1]), 64)
 	return err
+}
+
+func saveProfile(ctx context.Context, url, path string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	profile, err := io.ReadAll(response.Body)
+	return errors.Join(err, os.WriteFile(path, profile, 0o600))
 }

@@ -212,7 +212,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 		}
 	}
 	part.Traffic.BytesIn.Add(len(data.Records))
-	p.rq.activity.NoteWrite(part.TopicID, int64(len(data.Records)), p.rq.Started)
+	p.rq.connection().tracked.NoteWrite(part.TopicID, int64(len(data.Records)), p.rq.Started)
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
 		Verified: check.verified, Validated: pass.Leave, MayOvertake: p.mayOvertake(t, data),

@@ -9,10 +9,10 @@ import (
 
 // The functions in this file report who uses the broker to Options.Clients.
 
-// trackedClient binds a connection to its entry in the table of clients.
+// trackedClient binds a connection to its entry in the table of clients, from the first request after its login.
 type trackedClient struct {
-	entry *clients.Client // nil before the first request of an authenticated client
-	as    clientNames     // under which entry was found
+	clients.Connection
+	as clientNames // under which it was bound
 }
 
 // clientNames are the parts of a client's identity that can change during a connection. A proxy may even send each request with
@@ -23,24 +23,30 @@ type clientNames struct {
 	software  software
 }
 
-// trackRequest counts a request of an authenticated client, and sets rq.activity. It may only be called in Start.
+// trackRequest counts a request of an authenticated client, and sets rq.activity. It may only be called in Start. Only an API with
+// a handler can change the principal or the software, so the requests of the hot paths compare only the client ID.
 func (b *Broker) trackRequest(rq *Request) {
 	c := rq.connection()
-	if c.sasl != nil && !c.sasl.established || rq.Conn.IsInProcess() {
+	isBound := rq.api.start != nil && c.tracked.Client() != nil && rq.shortClientID() == c.tracked.as.clientID
+	if !isBound {
+		b.bindClient(rq, c)
+	}
+	rq.activity = c.tracked.Client()
+	c.tracked.NoteRequest(rq.Started)
+}
+
+func (b *Broker) bindClient(rq *Request, c *connection) {
+	names := clientNames{c.principal, rq.shortClientID(), c.software}
+	isTracked := (c.sasl == nil || c.sasl.established) && !rq.Conn.IsInProcess()
+	if !isTracked || c.tracked.Client() != nil && names == c.tracked.as {
 		return
 	}
-	names := clientNames{c.principal, rq.shortClientID(), c.software}
-	if c.tracked.entry == nil || names != c.tracked.as {
-		c.tracked.entry.Disconnect()
-		c.tracked.entry = b.Clients.Connect(clients.Identity{
-			Principal: c.principal.String(), ClientID: names.clientID, Software: c.software.name, Version: c.software.version,
-			Address: clients.ParseAddress(rq.Conn.RemoteAddr().String()),
-		})
-		names.clientID = c.tracked.entry.ClientID() // the request's string may be much longer than its used part
-		c.tracked.as = names
-	}
-	rq.activity = c.tracked.entry
-	rq.activity.NoteRequest(rq.Started)
+	c.tracked.Bind(b.Clients, clients.Identity{
+		Principal: c.principal.String(), ClientID: names.clientID, Software: c.software.name, Version: c.software.version,
+		Address: clients.ParseAddress(rq.Conn.RemoteAddr().String()),
+	})
+	names.clientID = c.tracked.Client().ClientID() // the request's string may be much longer than its used part
+	c.tracked.as = names
 }
 
 // shortClientID returns as much of the client ID as the broker keeps.

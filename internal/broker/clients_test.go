@@ -106,6 +106,29 @@ func TestIdleConsumerStaysListed(t *testing.T) {
 	})
 }
 
+func TestWaitingShareConsumerIsListed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := startSecured(t)
+		admin, alice := login(t, b, "admin"), login(t, b, "alice")
+		allowed, denied := admin.createTopic("t"), admin.createTopic("secret")
+		admin.grant(allow("alice", auth.Read, auth.Topic, "t"), allow("alice", auth.Read, auth.Group, "g"))
+		request := &protocol.ShareFetchRequest{GroupId: new("g"), MemberId: new("m"), MaxWaitMs: 100, MinBytes: 1, MaxBytes: 1000, MaxRecords: 1}
+		for _, id := range []protocol.UUID{allowed, denied} {
+			request.Topics = append(request.Topics, protocol.ShareFetchRequestFetchTopic{
+				TopicId: id, Partitions: make([]protocol.ShareFetchRequestFetchPartition, 1),
+			})
+		}
+		poll(t, "alice reads only t", func() bool {
+			alice.sendJSON(protocol.FindCoordinator, 3, `{"Key": "g"}`)
+			alice.sendJSON(protocol.ShareGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m", "SubscribedTopicNames": ["t"]}`)
+			alice.send(request, 1)
+			listed, _ := admin.listClients("t", "secret")
+			return listed == "User:alice reads t"
+		})
+	})
+}
+
 // describeCauses returns the kinds and the details in the health report.
 func (c userConn) describeCauses() string {
 	c.t.Helper()

@@ -34,7 +34,7 @@ type Request struct {
 	broker     *Broker         // receives denials; set only with an authorizer
 
 	hasNotedDenial bool            // see auditDenial
-	activity       *clients.Client // see trackRequest; nil for an untracked client
+	activity       *clients.Client // receives the reads, which may follow Start; nil for an untracked client
 
 	sessionEnd time.Time // when the SASL session expires; zero if it does not
 	change     pendingChange

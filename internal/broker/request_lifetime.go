@@ -207,7 +207,7 @@ func (b *Broker) Closed(conn *server.Conn, reason metrics.CloseReason, err error
 		b.Presence.NoteClose(conn, reason == metrics.ClosedByPeer)
 	}
 	if c, ok := conn.State.(*connection); ok {
-		c.tracked.entry.Disconnect()
+		c.tracked.Close()
 		if c.sasl != nil {
 			b.logins.remove(&c.sasl.login)
 		}

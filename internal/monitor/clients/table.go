@@ -52,7 +52,7 @@ func NewTable() *Table {
 	return &Table{origin: time.Now().Add(-time.Second), byIdentity: make(map[Identity]*Client)}
 }
 
-// A Client collects the activity of all connections with one Identity. A nil Client ignores activity and Disconnect.
+// A Client collects the activity of all connections with one Identity. A nil Client ignores activity.
 type Client struct {
 	table    *Table
 	identity Identity
@@ -71,8 +71,8 @@ type Client struct {
 // A topicUse measures the bytes that a client writes to a topic and reads from it.
 type topicUse struct{ written, read meter }
 
-// Connect adds a connection, and returns its client. The caller must pass that to Disconnect.
-func (t *Table) Connect(id Identity) *Client {
+// connect adds a connection, and returns its client.
+func (t *Table) connect(id Identity) *Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.byIdentity[id]
@@ -93,11 +93,8 @@ func (t *Table) Connect(id Identity) *Client {
 // ClientID returns the client ID of the client's Identity.
 func (c *Client) ClientID() string { return c.identity.ClientID }
 
-// Disconnect removes a connection. A client that has used a topic stays for Retention, because a short job may soon return.
-func (c *Client) Disconnect() {
-	if c == nil {
-		return
-	}
+// disconnect removes a connection. A client that has used a topic stays for Retention, because a short job may soon return.
+func (c *Client) disconnect() {
 	t := c.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,18 +151,16 @@ func (c *Client) pruneLocked(now time.Duration) {
 	c.table.topicUses.Add(int64(len(c.topics) - before))
 }
 
-// NoteRequest counts a request that began at the given time.
-func (c *Client) NoteRequest(at time.Time) {
+func (c *Client) noteRequests(n int64, at time.Time) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
-	c.requests.add(1, at.Sub(c.table.origin))
+	c.requests.add(n, at.Sub(c.table.origin))
 	c.mu.Unlock()
 }
 
-// NoteWrite counts the bytes that the client has sent to a topic that exists, and that it may write.
-func (c *Client) NoteWrite(topic protocol.UUID, bytes int64, at time.Time) {
+func (c *Client) noteWrite(topic protocol.UUID, bytes int64, at time.Time) {
 	c.noteUse(topic, at, func(use *topicUse) *meter { return &use.written }, bytes)
 }
 

@@ -16,14 +16,14 @@ func topicID(n int) protocol.UUID { return protocol.UUID{byte(n), byte(n >> 8), 
 func TestRateFollowsTheTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := NewTable()
-		c := table.Connect(Identity{})
+		c := table.connect(Identity{})
 		for _, step := range []struct {
 			bytes   int64 // in each tenth of a second
 			seconds int
 			want    float64
 		}{{100, 5, 1000}, {100, 100, 1000}, {300, 60, 3000}, {0, 60, 0}} {
 			for range step.seconds * 10 {
-				c.NoteWrite(topicID(1), step.bytes, time.Now())
+				c.noteWrite(topicID(1), step.bytes, time.Now())
 				time.Sleep(100 * time.Millisecond)
 			}
 			if got := slices.Collect(table.All())[0].Topics[0].WriteRate; math.Abs(got-step.want) > step.want/100 {
@@ -36,14 +36,14 @@ func TestRateFollowsTheTraffic(t *testing.T) {
 func TestClientOutlivesItsConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := NewTable()
-		table.Connect(Identity{ClientID: "without topics"}).Disconnect()
-		first, second := table.Connect(Identity{ClientID: "job"}), table.Connect(Identity{ClientID: "job"})
-		first.NoteWrite(topicID(1), 10, time.Now())
+		table.connect(Identity{ClientID: "without topics"}).disconnect()
+		first, second := table.connect(Identity{ClientID: "job"}), table.connect(Identity{ClientID: "job"})
+		first.noteWrite(topicID(1), 10, time.Now())
 		if all := slices.Collect(table.All()); len(all) != 1 || all[0].Connections != 2 {
 			t.Fatalf("while connected: %+v", all)
 		}
-		first.Disconnect()
-		second.Disconnect()
+		first.disconnect()
+		second.disconnect()
 		time.Sleep(Retention - time.Second)
 		all := slices.Collect(table.All())
 		want := []TopicActivity{{ID: topicID(1), WriteIdle: Retention - time.Second, ReadIdle: Never}}
@@ -61,11 +61,11 @@ func TestTableIsBounded(t *testing.T) {
 	table := NewTable()
 	for _, topics := range []int{1, 100} {
 		for i := range 2 * maxDisconnected {
-			c := table.Connect(Identity{ClientID: fmt.Sprint(topics, "-", i)})
+			c := table.connect(Identity{ClientID: fmt.Sprint(topics, "-", i)})
 			for j := range topics {
 				c.NoteRead(topicID(j), 1, time.Now())
 			}
-			c.Disconnect()
+			c.disconnect()
 		}
 		if len(table.byIdentity) > maxDisconnected || table.topicUses.Load() > maxTopicUses {
 			t.Errorf("with %d topics each: %d clients, %d topics", topics, len(table.byIdentity), table.topicUses.Load())
@@ -75,9 +75,9 @@ func TestTableIsBounded(t *testing.T) {
 		t.Error("clients that have left have crowded out a connected one")
 	}
 
-	greedy := table.Connect(Identity{ClientID: "greedy"})
+	greedy := table.connect(Identity{ClientID: "greedy"})
 	for i := range 2 * maxTopicUses {
-		greedy.NoteWrite(topicID(i), 1, time.Now())
+		greedy.noteWrite(topicID(i), 1, time.Now())
 	}
 	if a := greedy.describe(); !a.LacksTopics || table.topicUses.Load() > maxTopicUses {
 		t.Errorf("%d topics are tracked; LacksTopics = %v", table.topicUses.Load(), a.LacksTopics)
@@ -88,7 +88,7 @@ func TestTableIsBounded(t *testing.T) {
 func TestLargeWorkloadIsTrackedWhole(t *testing.T) {
 	table := NewTable()
 	for i := range 10_000 {
-		c := table.Connect(Identity{ClientID: fmt.Sprint(i)})
+		c := table.connect(Identity{ClientID: fmt.Sprint(i)})
 		for j := range 10 {
 			c.NoteRead(topicID(i+j), 1, time.Now())
 		}
@@ -102,13 +102,43 @@ func TestLargeWorkloadIsTrackedWhole(t *testing.T) {
 	}
 }
 
-// BenchmarkTrackProduce measures what the table adds to a Produce request, if all producers are one client.
-func BenchmarkTrackProduce(b *testing.B) {
-	c, now := NewTable().Connect(Identity{}), time.Now()
-	b.RunParallel(func(pb *testing.PB) {
-		for pb.Next() {
-			c.NoteRequest(now)
-			c.NoteWrite(protocol.UUID{1}, 100, now)
+func TestConnectionHoldsBackLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := NewTable()
+		var c Connection
+		c.Bind(table, Identity{})
+		write := func(topic int) {
+			c.NoteRequest(time.Now())
+			c.NoteWrite(topicID(topic), 100, time.Now())
+		}
+		for range 20_000 {
+			time.Sleep(time.Millisecond)
+			write(1)
+		}
+		a := c.Client().describe()
+		if math.Abs(a.RequestRate-1000) > 10 || math.Abs(a.Topics[0].WriteRate-100_000) > 1000 {
+			t.Errorf("a fast producer: %+v", a)
+		}
+		time.Sleep(time.Millisecond)
+		write(2)
+		if topics := c.Client().describe().Topics; len(topics) != 2 {
+			t.Errorf("after the first write to another topic: %+v", topics)
+		}
+		time.Sleep(time.Millisecond)
+		write(2)
+		time.Sleep(5 * time.Minute)
+		c.NoteRequest(time.Now())
+		for _, use := range c.Client().describe().Topics {
+			if use.WriteIdle < 5*time.Minute {
+				t.Errorf("a later request has renewed a write: %+v", use)
+			}
+		}
+		time.Sleep(time.Hour)
+		c.NoteRequest(time.Now())
+		time.Sleep(time.Millisecond)
+		write(2)
+		if topics := c.Client().describe().Topics; len(topics) != 1 || topics[0].WriteIdle > maxUnreportedTime {
+			t.Errorf("after a single write: %+v", topics)
 		}
 	})
 }
