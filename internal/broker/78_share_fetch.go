@@ -183,7 +183,7 @@ func (f *shareFetch) fetch(ctx context.Context) {
 	var bytes int64
 	for i := range results {
 		r := &results[i]
-		if r.Err == nil && r.IsOpen() {
+		if r.Err == nil && r.WasPolled {
 			rq.activity.NoteRead(r.TopicID, r.Records.Size(), rq.Started)
 		}
 		if r.Err == nil && len(r.Acquired) == 0 {

@@ -34,6 +34,8 @@ type Fetched struct {
 	Records  protocol.Records
 	Acquired []protocol.ShareFetchResponseAcquiredRecords
 	Err      error
+	// WasPolled is false if the fetch has ended before it examined the partition. Err is then nil, although the client may not be authorized.
+	WasPolled bool
 
 	partition *partition     // nil until the first poll
 	watch     *replica.Watch // marked when the fetch should poll the partition again
@@ -42,9 +44,6 @@ type Fetched struct {
 	available int64          // bytes found while waiting for MinBytes
 	limited   bool           // the fetch has waited for record locks
 }
-
-// IsOpen reports whether the fetch has found the partition, and was allowed to read it.
-func (f *Fetched) IsOpen() bool { return f.partition != nil }
 
 // fetch is a fetch in progress.
 type fetch struct {
@@ -159,6 +158,7 @@ func (f *fetch) poll(ctx context.Context, watches []*replica.Watch) {
 			return
 		}
 		r := w.Tag.(*Fetched)
+		r.WasPolled = true
 		r.Err = f.Authorize(r.TopicID)
 		if r.Err == nil {
 			r.Err = f.pollPartition(ctx, r)
