@@ -11,8 +11,8 @@ import (
 type fixedAddress struct{ key, address string }
 
 func (n *Node) listFixedAddresses() (all []fixedAddress) {
-	if address := config.AdminListener.In(n.static); adminPortRetries(n) == 0 {
-		all = append(all, fixedAddress{config.AdminListener.Name, address})
+	if adminPortRetries(n) == 0 {
+		all = append(all, fixedAddress{config.AdminListener.Name, config.AdminListener.In(n.static)})
 	}
 	for _, e := range n.endpoints.Listen {
 		all = append(all, fixedAddress{"listener " + e.Name, e.Addr()})
