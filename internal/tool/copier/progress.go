@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -68,6 +69,8 @@ const (
 	// is that of a run that was killed.
 	saveInterval  = 500 * time.Millisecond
 	takeoverDelay = 3 * saveInterval
+	// claimDelay is how long a claim of another run may still be on its way. OffsetCommit cannot compare and swap.
+	claimDelay = saveInterval / 2
 )
 
 var errOtherRun = errors.New("another process is running the same copy")
@@ -78,6 +81,7 @@ type progressStore struct {
 	group, topic string
 	owner        string // of this run
 	saves        int64
+	idle         *progress // what loadIdle has found
 }
 
 // checkCapacity fails if the target's partitions cannot hold the state.
@@ -146,6 +150,7 @@ func (s *progressStore) load(ctx context.Context) (*progress, error) {
 // loadIdle is like load, but fails with errOtherRun if the state is still changing.
 func (s *progressStore) loadIdle(ctx context.Context) (*progress, error) {
 	first, err := s.load(ctx)
+	s.idle = first
 	if err != nil || first == nil || first.Owner == "" {
 		return first, err
 	}
@@ -154,7 +159,31 @@ func (s *progressStore) loadIdle(ctx context.Context) (*progress, error) {
 	if err == nil && second != nil && second.Owner != "" && (second.Owner != first.Owner || second.Saves != first.Saves) {
 		return nil, errOtherRun
 	}
+	s.idle = second
 	return second, err
+}
+
+// claim saves a state under this run's name. It fails with errOtherRun if another run has saved one since loadIdle. If two runs claim
+// the copy together, both wait for the later claim, and the earlier run fails.
+func (s *progressStore) claim(ctx context.Context, state progress) error {
+	if s.group == "" {
+		return nil
+	}
+	current, err := s.load(ctx)
+	if err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(current, s.idle) {
+		return errOtherRun
+	}
+	if err := s.save(ctx, state, false); err != nil {
+		return err
+	}
+	timing.Sleep(ctx, claimDelay)
+	if current, err = s.load(ctx); err == nil && current != nil && current.Owner != s.owner {
+		return errOtherRun
+	}
+	return err
 }
 
 // save stores a state. isFinal means that this run ends. After its first call, save fails with errOtherRun if another run has taken over.

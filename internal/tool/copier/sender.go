@@ -20,9 +20,6 @@ type sender struct {
 	err    error             // valid once free is closed
 }
 
-// claim saves the state under this run's name.
-func (s *sender) claim() error { return s.store.save(s.ctx, s.state, false) }
-
 func (s *sender) start() {
 	s.rounds, s.free = make(chan *packedRound), make(chan *packedRound, 2)
 	s.free <- new(packedRound)

@@ -19,9 +19,8 @@ func (c *topicCopy) run(ctx context.Context) (err error) {
 	s := &sender{topicCopy: c, ctx: context.WithoutCancel(ctx)}
 	f := newFiller(ctx, c, s)
 	if c.missing == nil && !c.IsDryRun {
-		// Two runs that begin together both claim the copy here, and the earlier one notices that before it writes.
 		c.state.TargetID = c.writer.topic.ID.String()
-		if err := s.claim(); err != nil {
+		if err := c.store.claim(s.ctx, c.state); err != nil {
 			return err
 		}
 	}

@@ -348,3 +348,17 @@ func TestCopyStopsBeforeRetentionDeletesIt(t *testing.T) {
 		}
 	})
 }
+
+func TestClaimFailsIfAnotherRunHasSavedSinceThePlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.CreateTopic("target", 1)
+		late := progressStore{adm: s.newTarget("target").Admin, group: "g", topic: "target", owner: "late"}
+		early := late
+		early.owner = "early"
+		_, err := late.loadIdle(t.Context())
+		check(t, err)
+		check(t, early.claim(t.Context(), progress{Copy: "c"}))
+		expectError(t, late.claim(t.Context(), progress{Copy: "c"}), errOtherRun.Error())
+	})
+}
