@@ -31,7 +31,21 @@ type ClusterModel struct {
 //
 // It returns an *Incomplete if brokers are unavailable. The model then lacks their disks, and the rates of the partitions
 // without a leader. It fails if no broker responds, or one rejects a request.
-func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
+func Survey(ctx context.Context, adm Client) (model *ClusterModel, err error) {
+	for range maxSurveys {
+		model, err = surveyOnce(ctx, adm)
+		wasTopicDeleted := model == nil && isUnknownTopic(err)
+		if !wasTopicDeleted {
+			break
+		}
+	}
+	return model, err
+}
+
+// maxSurveys bounds the attempts of Survey, which begins again if another client deletes a topic meanwhile.
+const maxSurveys = 5
+
+func surveyOnce(ctx context.Context, adm Client) (*ClusterModel, error) {
 	meta, err := adm.Metadata(ctx)
 	if err != nil {
 		return nil, err
