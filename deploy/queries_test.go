@@ -269,6 +269,7 @@ var healthy = map[string]string{
 	`process_start_time_seconds{job="pods"}`:                                 "1000x240",
 	`jocko_health_status{status="unknown"}`:                                  "0x240",
 	`jocko_health_faults{kind="quorum-fragile"}`:                             "0x240",
+	`jocko_health_faults{kind="login-failing"}`:                              "0x240",
 	`jocko_health_partitions{condition="offline"}`:                           "0x240",
 	`jocko_health_partitions{condition="unwritable"}`:                        "0x240",
 	`jocko_health_partitions{condition="under_min_isr"}`:                     "0x240",
