@@ -138,14 +138,24 @@ func (f *fetcher) run(ctx context.Context) {
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
+			cause := fmt.Errorf("cannot fetch from broker %d of the source: %w", f.broker, redact.Error(err))
+			if !f.isConnected {
+				cause = connectError{cause}
+			}
 			f.recordFetchError(err)
 			for _, p := range f.assigned {
-				f.remove(p, fmt.Errorf("cannot fetch from broker %d of the source: %w", f.broker, redact.Error(err)))
+				f.remove(p, cause)
 			}
 			f.sessionEpoch = 0
 		}
 	}
 }
+
+// A connectError is the failure of a connection's first fetch. It ends when any fetch for the partition has a response, which on
+// a busy link is long before the partition's next append.
+type connectError struct{ error }
+
+func (e connectError) Unwrap() error { return e.error }
 
 // fetchByName is a Fetch of a version before topic IDs (KIP-516).
 type fetchByName struct{ *kmsg.FetchRequest }
@@ -329,6 +339,9 @@ func (f *fetcher) copyResponse(ctx context.Context, resp *kmsg.FetchResponse, se
 		}
 	}
 	for _, p := range f.assigned {
+		if _, isOver := errors.AsType[connectError](p.readProgress().problem.err); isOver {
+			p.setProblem(nil)
+		}
 		if !p.isVerified {
 			continue
 		}
