@@ -55,6 +55,8 @@ var (
 		"Reads that found a corrupt batch (checksum mismatch).")
 	LogRepairedBytes = storage.counter("jocko_log_repaired_bytes_total", "",
 		"Bytes of corrupt or missing batches that were restored.")
+	LogVerifiedBytes = storage.counter("jocko_log_verified_bytes_total", "",
+		"Bytes whose checksums were verified before a read returned them. Bytes that have stayed in the page cache are not verified again.")
 	LogScrubCorruptions = storage.counter("jocko_log_scrub_corruptions_total", "",
 		"Segments in which the scrubber found corruption.")
 	LogScrubbedBytes = storage.counter("jocko_log_scrub_bytes_total", "",

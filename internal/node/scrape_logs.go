@@ -39,6 +39,7 @@ func (n *Node) registerLogMetrics(recovery time.Duration) {
 	n.registerCounter(metrics.ProducerEvictions, &c.EvictedProducers)
 	n.registerCounter(metrics.LogAppendFailures, &c.FailedAppends)
 	n.registerCounter(metrics.LogCorruptReads, &c.ReadCorruptions)
+	n.registerCounter(metrics.LogVerifiedBytes, &c.VerifiedBytes)
 	n.registerCounter(metrics.LogRepairedBytes, &c.RepairedBytes)
 	n.registerCounter(metrics.LogScrubCorruptions, &c.ScrubCorruptions)
 	n.registerCounter(metrics.LogScrubbedBytes, &c.ScrubbedBytes)

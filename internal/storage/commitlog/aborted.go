@@ -48,7 +48,7 @@ func (l *Log) findAbortedTxns(from, to record.Offset, verify bool) ([]AbortedTxn
 	segments := l.segmentsSnapshot()
 	var out []AbortedTxn
 	for _, s := range segments[max(segments.floor(from), 0):] {
-		index, err := l.readStoredTxns(s)
+		index, err := l.readCachedTxns(s)
 		if err == nil && verify && index.verifiedFrom > max(from, s.base) {
 			index, err = l.verifyTxnIndexOnce(s)
 		}
@@ -72,13 +72,35 @@ type storedTxns struct {
 
 // readStoredTxns returns a segment's transaction index without comparing it with the batches.
 func (l *Log) readStoredTxns(s *segment) (storedTxns, error) {
-	l.mu.Lock()
-	index := storedTxns{txnList: s.txns, fromFile: !s.loaded && !s.txns.unsaved}
-	logPath := l.path
-	l.mu.Unlock()
+	index, logPath := l.copyTxnList(s)
 	if !index.fromFile {
 		return index, nil
 	}
 	err := l.env.loadTxnIndex(&index.txnList, s, logPath)
 	return index, err
+}
+
+// readCachedTxns is like readStoredTxns, but reads an intact file only if the index cache lacks its entries.
+func (l *Log) readCachedTxns(s *segment) (storedTxns, error) {
+	index, logPath := l.copyTxnList(s)
+	if !index.fromFile || !index.onDisk {
+		return index, nil
+	}
+	version := index.fileVersion()
+	if entries, isCached := l.env.indexes.getTxns(s, version); isCached {
+		index.entries = entries
+		return index, nil
+	}
+	err := l.env.loadTxnIndex(&index.txnList, s, logPath)
+	if err == nil && !index.corrupt {
+		l.env.indexes.putTxns(s, version, index.entries)
+	}
+	return index, err
+}
+
+// copyTxnList returns a segment's txnList without the entries of its file, and the directory of that file.
+func (l *Log) copyTxnList(s *segment) (index storedTxns, logPath string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return storedTxns{txnList: s.txns, fromFile: !s.loaded && !s.txns.unsaved}, l.path
 }

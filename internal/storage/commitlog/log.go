@@ -161,6 +161,7 @@ type Counters struct {
 	MidLogCorruptions atomic.Int64
 	ReadCorruptions   atomic.Int64 // reads that detected corruption
 	CorruptLogs       atomic.Int64 // times a log went offline or a segment was marked as corrupt
+	VerifiedBytes     atomic.Int64 // bytes of batches whose checksums reads have verified
 	RepairedBytes     atomic.Int64 // bytes of batches that repairs have restored
 	RebuiltIndexes    atomic.Int64
 	DeletedSegments   atomic.Int64

@@ -184,15 +184,10 @@ func (l *Log) searchSegment(s *segment, timestamp int64, from record.Offset) (
 ) {
 	l.mu.Lock()
 	v := l.timeIndexViewLocked(s)
-	inMemory := s.times.entries
-	dropped := s.times.dropped
-	loaded := s.loaded
+	times := s.times
+	isLoaded := s.loaded
 	l.mu.Unlock()
 	defer func() { v.recordCorruption(err) }()
-	times, err := v.loadTimeIndex(inMemory, dropped, loaded)
-	if err != nil {
-		return found, false, err
-	}
 	h, err := l.env.fds.reader(l.env.fs, s, v.logPath)
 	if err != nil {
 		return found, false, err
@@ -200,47 +195,17 @@ func (l *Log) searchSegment(s *segment, timestamp int64, from record.Offset) (
 	defer h.Unpin()
 	v.expireChecks(h.file, 0, v.size)
 	var pos int64
-	err = v.withIndex(func() (err error) {
-		pos, err = v.timePosition(h, times, timestamp)
-		return err
-	})
+	switch {
+	case timestamp <= 0: // No entry is earlier, so the oldest record is found without any index.
+	case isLoaded:
+		pos, err = v.findTimeInLoaded(h, &times, timestamp)
+	default:
+		pos, err = v.findTimeInUnloaded(h, timestamp)
+	}
 	if err != nil {
 		return found, false, err
 	}
 	return v.scanTime(h, pos, timestamp, max(l.Start(), from))
-}
-
-// loadTimeIndex returns a segment's full time index, combining the file and the entries in memory.
-func (v *view) loadTimeIndex(inMemory []timeEntry, dropped int, loaded bool) ([]timeEntry, error) {
-	l := v.log
-	if !loaded {
-		return v.readTimeIndex()
-	}
-	if dropped == 0 {
-		return inMemory, nil
-	}
-	b, err := readIndexFile(l.env.fs, v.seg.file(v.logPath, timeIndexSuffix))
-	if err != nil {
-		return nil, err
-	}
-	times, _ := decodeTimeEntries(b)
-	return append(times[:min(dropped, len(times))], inMemory...), nil
-}
-
-// timePosition returns the file position at which to start scanning for timestamp: that of the last indexed batch
-// with a smaller one. It returns 0 if the index entry does not match its batch.
-func (v *view) timePosition(h *handle, times []timeEntry, timestamp int64) (int64, error) {
-	t, ok := floorTime(times, timestamp-1)
-	if !ok {
-		return 0, nil
-	}
-	sc := newScan(h.file, v.size)
-	defer sc.close()
-	b, _, pos, err := v.find(&sc, v.seg.base+record.Offset(t.rel))
-	if err != nil || b == nil || b.MaxTimestamp() != t.timestamp {
-		return 0, err
-	}
-	return pos, nil
 }
 
 // timeIndexViewLocked is like Log.viewLocked, but s may have been removed from the log.

@@ -354,6 +354,7 @@ func (v *view) checkRange(h *handle, r *fileRange) error {
 	if r.to == r.from {
 		return err
 	}
+	l.env.counters.VerifiedBytes.Add(r.to - r.from)
 	l.mu.Lock()
 	v.seg.checked.add(r.from, min(r.to, v.seg.size))
 	l.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/travisjeffery/jocko/internal/protocol/record"
 )
@@ -57,6 +58,16 @@ type txnList struct {
 
 // unverified is the txnList.verifiedFrom of an index of which no part is known to be correct.
 const unverified = record.Offset(math.MaxInt64)
+
+// A txnFileVersion changes whenever the file of an unloaded transaction index is rewritten, or becomes verified.
+type txnFileVersion struct {
+	checksum   uint32
+	isVerified bool
+}
+
+func (t *txnList) fileVersion() txnFileVersion {
+	return txnFileVersion{checksum: t.checksum, isVerified: t.verifiedFrom != unverified}
+}
 
 // unload drops the entries, which the file must hold.
 func (t *txnList) unload() {
@@ -119,10 +130,9 @@ func decodeTxnEntries(b []byte, base, next record.Offset) (txns []AbortedTxn, ok
 // collectAborted appends the transactions that overlap [from, to) to dst. done is true if no later entry can
 // overlap.
 func collectAborted(dst, txns []AbortedTxn, from, to record.Offset) (out []AbortedTxn, done bool) {
-	for _, t := range txns {
-		if t.LastOffset < from {
-			continue // it may be unverified
-		}
+	// The entries before the first may be unverified, so they must not end the search.
+	first := sort.Search(len(txns), func(i int) bool { return txns[i].LastOffset >= from })
+	for _, t := range txns[first:] {
 		if t.FirstOffset < to {
 			dst = append(dst, t)
 		}

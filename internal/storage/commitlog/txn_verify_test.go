@@ -141,6 +141,10 @@ func TestTxnIndexChangesWhileRunning(t *testing.T) {
 	f := newTxnFixture(t)
 	f.checkReads(t, f.log, "intact")
 	f.removeIndexes(t)
+	f.checkReads(t, f.log, "removed, but cached")
+	for _, s := range f.log.segments {
+		f.log.env.indexes.drop(s)
+	}
 	f.checkReads(t, f.log, "removed")
 }
 
