@@ -34,7 +34,7 @@ func (b *Broker) describeACLs(_ context.Context, rq *Request,
 		return resp
 	}
 	var matches []acl.ACL
-	for r := range rq.Image.ACLs() {
+	for r := range rq.Image.CandidateACLs(filter) {
 		if a := metadata.ACLOf(r); filter.Matches(a) {
 			matches = append(matches, a)
 		}

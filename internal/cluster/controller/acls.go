@@ -108,7 +108,7 @@ func RejectACLDeletions(m *protocol.DeleteAclsRequest, err error) *protocol.Dele
 // maxFilterComparisons limits the work of one DeleteAcls request to a few hundred milliseconds.
 const maxFilterComparisons = 20_000_000
 
-// decideDeleteACLs processes a DeleteAcls request in one pass over the ACLs. A filter for an exact name is compared
+// decideDeleteACLs processes a DeleteAcls request in one pass over the ACLs that may match. A filter for an exact name is compared
 // only with the ACLs of that name.
 func decideDeleteACLs(img *metadata.Image, m *protocol.DeleteAclsRequest) ([]metadata.Record, *protocol.DeleteAclsResponse) {
 	resp := RejectACLDeletions(m, nil)
@@ -133,7 +133,7 @@ func decideDeleteACLs(img *metadata.Image, m *protocol.DeleteAclsRequest) ([]met
 	}
 	var records []metadata.Record
 	comparisons, matches, bytes := 0, 0, 0
-	for r := range img.ACLs() {
+	for r := range img.CandidateACLs(filters...) {
 		a := metadata.ACLOf(r)
 		before := matches
 		for _, candidates := range [][]int{byName[a.Name], anyName} {

@@ -20,6 +20,7 @@ import (
 type security struct {
 	acls        *immutable.SortedMap[protocol.UUID, *protocol.AccessControlEntryRecord]
 	aclIndex    *acl.Index                                                        // the same ACLs
+	aclsByName  *immutable.SortedMap[namedID, *protocol.AccessControlEntryRecord] // the same ACLs
 	credentials *immutable.SortedMap[string, *protocol.UserScramCredentialRecord] // by credentialKey
 	tokens      *immutable.SortedMap[string, *protocol.DelegationTokenRecord]     // by token ID
 	quotas      *immutable.SortedMap[string, *protocol.ClientQuotaRecord]         // by quotaKey
@@ -28,6 +29,7 @@ type security struct {
 func emptySecurity() security {
 	return security{
 		acls:        immutable.NewSortedMap[protocol.UUID, *protocol.AccessControlEntryRecord](idComparer{}),
+		aclsByName:  immutable.NewSortedMap[namedID, *protocol.AccessControlEntryRecord](namedIDComparer{}),
 		credentials: immutable.NewSortedMap[string, *protocol.UserScramCredentialRecord](nil),
 		tokens:      immutable.NewSortedMap[string, *protocol.DelegationTokenRecord](nil),
 		quotas:      immutable.NewSortedMap[string, *protocol.ClientQuotaRecord](nil),
