@@ -80,18 +80,17 @@ jocko_topic_produced_records_total{topic="t5"} 7
 // lags yields groups g0, g1, ..., where group i has committed offsets in i+1 partitions and lags by 10 records in
 // each.
 func lags(groups int) func() metrics.Lags {
-	var all metrics.Lags
+	var all []metrics.Lag
 	for g := range groups {
 		for p := range g + 1 {
 			l := metrics.Lag{Group: fmt.Sprint("g", g), Topic: "t", Partition: int32(p), Committed: 5, Records: 10, AgeMs: 1500}
 			if p == 1 { // the leader does not respond
 				l.Records, l.AgeMs = -1, -1
 			}
-			all.Partitions = append(all.Partitions, l)
-			all.Offsets++
+			all = append(all, l)
 		}
 	}
-	return func() metrics.Lags { return all }
+	return func() metrics.Lags { return metrics.ListedLags(all...) }
 }
 
 func TestLagSeriesWithinLimits(t *testing.T) {
@@ -161,7 +160,7 @@ func TestLongGroupIDsAreShortened(t *testing.T) {
 	m := newMetrics()
 	long := strings.Repeat("g", 30_000)
 	m.Offsets(func() metrics.Lags {
-		return metrics.Lags{Partitions: []metrics.Lag{{Group: long, Topic: "t", Records: 1}, {Group: "a\xff", Topic: "t", Records: 2}}}
+		return metrics.ListedLags(metrics.Lag{Group: long, Topic: "t", Records: 1}, metrics.Lag{Group: "a\xff", Topic: "t", Records: 2})
 	})
 	series := func(prefix, id string, lag int) string {
 		hash := sha256.Sum256([]byte(id))

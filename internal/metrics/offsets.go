@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,11 +16,18 @@ type Offsets struct{ Committed, Expired, Deleted Counter }
 
 // Lags is one measurement of the groups that a broker coordinates.
 type Lags struct {
-	Partitions []Lag
+	// Partitions yields the lags of one group after another. It computes them as it goes, because a broker may have millions.
+	Partitions iter.Seq[Lag]
+	Count      int // of Partitions
 	Offsets    int // committed offsets, including those of deleted topics
 	// UnknownShards lists the partitions of __consumer_offsets whose groups are missing, because this broker could not
 	// read them or because they have no leader.
 	UnknownShards []int32
+}
+
+// ListedLags returns a measurement that has the given lags, in which those of a group must be adjacent.
+func ListedLags(lags ...Lag) Lags {
+	return Lags{Partitions: slices.Values(lags), Count: len(lags), Offsets: len(lags)}
 }
 
 // Lag is a group's lag in one partition. Each number is -1 if it is unknown.
@@ -65,29 +73,30 @@ func (s *groupTopic) add(l *Lag) {
 
 // collectLags sums lag by group and topic. It also emits per-partition series if their number is within the limit.
 func (m *Metrics) collectLags(lags Lags, emit Emit) {
-	type pair struct{ group, topic string }
-	index := make(map[pair]int)
-	var sums []groupTopic
-	labels := make(map[string]string) // by group ID
-	lags.Partitions = slices.Clone(lags.Partitions)
-	for p, l := range lags.Partitions {
-		if _, known := labels[l.Group]; !known {
-			labels[l.Group] = groupLabel(l.Group)
+	sums := largestSums{limit: m.opt.Limits.Groups}
+	var ofGroup []groupTopic
+	index := make(map[string]int) // in ofGroup, by topic
+	for l := range lags.Partitions {
+		if len(ofGroup) > 0 && ofGroup[0].group != l.Group {
+			sums.add(ofGroup)
+			for _, s := range ofGroup { // Unlike clear, this takes no longer after a large group.
+				delete(index, s.topic)
+			}
+			ofGroup = ofGroup[:0]
 		}
-		l.Group = labels[l.Group]
-		lags.Partitions[p] = l
-		i, known := index[pair{l.Group, l.Topic}]
-		if !known {
-			i = len(sums)
-			index[pair{l.Group, l.Topic}] = i
-			sums = append(sums, groupTopic{group: l.Group, topic: l.Topic})
+		i, isKnown := index[l.Topic]
+		if !isKnown {
+			i = len(ofGroup)
+			index[l.Topic] = i
+			ofGroup = append(ofGroup, groupTopic{group: l.Group, topic: l.Topic})
 		}
-		sums[i].add(&l)
+		ofGroup[i].add(&l)
 	}
+	sums.add(ofGroup)
 	emit(OffsetCount, float64(lags.Offsets))
 	emit(GroupLagUnknownShards, float64(len(lags.UnknownShards)))
-	m.emitSums(sums, emit)
-	if len(lags.Partitions) <= m.opt.Limits.Partitions {
+	sums.emit(emit)
+	if lags.Count <= m.opt.Limits.Partitions {
 		emitLags(lags.Partitions, emit)
 	}
 }
@@ -104,18 +113,38 @@ func groupLabel(id string) string {
 	return fmt.Sprintf("%s~%x", strings.ToValidUTF8(id[:min(len(id), maxGroupLabel)], "?"), hash[:12])
 }
 
-// emitSums emits lag per group and topic. If the limit is exceeded, it keeps the pairs with the largest lag, and prefers
+// largestSums keeps the lag per group and topic. If the limit is exceeded, it keeps the pairs with the largest lag, and prefers
 // an unknown lag to none.
-func (m *Metrics) emitSums(sums []groupTopic, emit Emit) {
-	limit := m.opt.Limits.Groups
-	if len(sums) > limit {
-		slices.SortFunc(sums, func(a, b groupTopic) int {
-			return cmp.Or(cmp.Compare(b.sum, a.sum), cmp.Compare(b.unknownRecords, a.unknownRecords),
-				cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
-		})
+type largestSums struct {
+	limit int
+	kept  []groupTopic
+	total int // including those that were dropped
+}
+
+func (l *largestSums) add(sums []groupTopic) {
+	const minSurplus = 1000 // keeps a low limit from causing a sort for each group
+	l.total += len(sums)
+	l.kept = append(l.kept, sums...)
+	if len(l.kept)-l.limit > max(l.limit, minSurplus) {
+		l.dropSurplus()
 	}
-	shown := sums[:min(len(sums), limit)]
-	for _, s := range shown {
+}
+
+func (l *largestSums) dropSurplus() {
+	if len(l.kept) <= l.limit {
+		return
+	}
+	slices.SortFunc(l.kept, func(a, b groupTopic) int {
+		return cmp.Or(cmp.Compare(b.sum, a.sum), cmp.Compare(b.unknownRecords, a.unknownRecords),
+			strings.Compare(a.group, b.group), strings.Compare(a.topic, b.topic))
+	})
+	l.kept = l.kept[:l.limit]
+}
+
+func (l *largestSums) emit(emit Emit) {
+	l.dropSurplus()
+	for _, s := range l.kept {
+		s.group = groupLabel(s.group)
 		if s.unknownRecords < s.partitions {
 			emit(GroupLag, float64(s.sum), s.group, s.topic)
 			emit(GroupLagMax, float64(s.maxRecords), s.group, s.topic)
@@ -126,11 +155,12 @@ func (m *Metrics) emitSums(sums []groupTopic, emit Emit) {
 		emit(GroupLagUnknown, float64(s.unknownRecords), s.group, s.topic, "records")
 		emit(GroupLagUnknown, float64(s.unknownAges), s.group, s.topic, "seconds")
 	}
-	emit(GroupsWithoutSeries, float64(len(sums)-len(shown)))
+	emit(GroupsWithoutSeries, float64(l.total-len(l.kept)))
 }
 
-func emitLags(lags []Lag, emit Emit) {
-	for _, l := range lags {
+func emitLags(lags iter.Seq[Lag], emit Emit) {
+	for l := range lags {
+		l.Group = groupLabel(l.Group)
 		partition := strconv.Itoa(int(l.Partition))
 		if l.Committed >= 0 {
 			emit(PartitionCommitted, float64(l.Committed), l.Group, l.Topic, partition)

@@ -98,7 +98,7 @@ func (n *Node) newLagMeter() *lag.Meter {
 func (n *Node) measureLag() metrics.Lags {
 	meter := n.lag.Load()
 	if meter == nil {
-		return metrics.Lags{}
+		return metrics.ListedLags()
 	}
 	return meter.Measure(context.Background(), true)
 }

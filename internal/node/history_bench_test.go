@@ -28,11 +28,15 @@ func BenchmarkHistory(b *testing.B) {
 			counters := createLaggingGroups(b, n, topics, partitions/topics, groups)
 			recorder := history.New(history.Options{Metrics: n.metrics, MeasureLag: func(ctx context.Context) metrics.Lags {
 				lags := n.lag.Load().Measure(ctx, false)
-				if len(lags.Partitions) != partitions {
-					b.Errorf("measured %d partitions", len(lags.Partitions))
+				if lags.Count != partitions {
+					b.Errorf("measured %d partitions", lags.Count)
 				}
-				for i := range lags.Partitions {
-					lags.Partitions[i].Records += int64(1 + i%97) // cheaper than writing to every log
+				measured := lags.Partitions
+				lags.Partitions = func(yield func(metrics.Lag) bool) {
+					measured(func(l metrics.Lag) bool {
+						l.Records += int64(1 + l.Partition%97) // cheaper than writing to every log
+						return yield(l)
+					})
 				}
 				return lags
 			}})

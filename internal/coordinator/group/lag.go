@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/travisjeffery/jocko/internal/cluster/metadata"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -15,8 +16,6 @@ type CommittedOffset struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64
-	// Abandoned is set if the group is stable, and none of its members subscribes to the topic.
-	Abandoned bool
 }
 
 // Committed yields the committed offsets of all groups coordinated by this broker, shard by shard, until ctx ends.
@@ -41,23 +40,36 @@ func (c *Coordinator) Committed(ctx context.Context) func(yield func(CommittedOf
 
 // Positions holds what the groups of one partition of Topic consume.
 type Positions struct {
-	Shard     int32             // the partition of Topic
-	Committed []CommittedOffset // of classic, consumer and streams groups
-	Shared    []share.Key       // the initialized partitions of share groups, whose offsets the share coordinators hold
-	Err       error             // see coordinator.Read; the lists are then empty
+	Shard   int32            // the partition of Topic
+	Groups  []GroupPositions // the classic, consumer and streams groups
+	Offsets int              // the committed offsets, including those that Groups omits
+	Shared  []share.Key      // the initialized partitions of share groups, whose offsets the share coordinators hold
+	Err     error            // see coordinator.Read; the lists are then empty
 }
 
-// ListPositions returns the positions in each shard of this broker. It reads the shards concurrently, so that one whose
-// writes do not commit delays no other.
-func (c *Coordinator) ListPositions(ctx context.Context) []Positions {
+// GroupPositions holds a group's offsets in the partitions that exist, except for topics that its members have left.
+type GroupPositions struct {
+	ID        string
+	Positions []Position
+}
+
+// A Position is a committed offset. It is small, because each scrape copies all of them.
+type Position struct {
+	Topic     *metadata.Topic
+	Partition int32
+	Offset    int64
+}
+
+// ListPositions returns the positions in each shard of this broker, in the topics of img. It reads the shards concurrently, so that
+// one whose writes do not commit delays no other.
+func (c *Coordinator) ListPositions(ctx context.Context, img *metadata.Image) []Positions {
 	shards := c.Shards()
 	all := make([]Positions, len(shards))
 	var wg sync.WaitGroup
 	for i, sh := range shards {
 		wg.Go(func() {
 			found, err := coordinator.Read(ctx, sh, func() Positions {
-				m := sh.StateMachine().(*StateMachine)
-				return Positions{Committed: m.committed(), Shared: m.listShareKeys()}
+				return sh.StateMachine().(*StateMachine).listPositions(img)
 			})
 			if err != nil {
 				found = Positions{Err: err}
@@ -74,15 +86,38 @@ func (m *StateMachine) committed() []CommittedOffset {
 	img := m.options.Store.Image()
 	out := make([]CommittedOffset, 0, m.offsets.count)
 	for group, offsets := range m.offsets.byGroup {
-		g := m.groups[group]
-		knowsTopics := g != nil && g.state() == "Stable" && g.checkOffsetDelete() == nil
 		for p, o := range offsets {
 			if !isHidden(img, p, &o) {
-				out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset, knowsTopics && !g.subscribed(p.Topic)})
+				out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset})
 			}
 		}
 	}
 	return out
+}
+
+func (m *StateMachine) listPositions(img *metadata.Image) Positions {
+	current := m.options.Store.Image()
+	found := Positions{Groups: make([]GroupPositions, 0, len(m.offsets.byGroup)), Shared: m.listShareKeys()}
+	all := make([]Position, 0, m.offsets.count)
+	for group, offsets := range m.offsets.byGroup {
+		g := m.groups[group]
+		knowsTopics := g != nil && g.state() == "Stable" && g.checkOffsetDelete() == nil
+		first := len(all)
+		for p, o := range offsets {
+			if isHidden(current, p, &o) {
+				continue
+			}
+			found.Offsets++
+			topic := img.Topic(p.Topic)
+			exists := topic != nil && p.Partition >= 0 && int(p.Partition) < len(topic.Partitions)
+			isAbandoned := knowsTopics && !g.subscribed(p.Topic)
+			if exists && o.offset >= 0 && !isAbandoned {
+				all = append(all, Position{topic, p.Partition, o.offset})
+			}
+		}
+		found.Groups = append(found.Groups, GroupPositions{group, all[first:]})
+	}
+	return found
 }
 
 func (m *StateMachine) listShareKeys() (keys []share.Key) {

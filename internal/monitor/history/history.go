@@ -147,10 +147,10 @@ func (r *Recorder) updateLags(ctx context.Context) {
 		return
 	}
 	measured := r.MeasureLag(ctx)
-	r.lagReuses = len(measured.Partitions) / offsetsPerInterval
+	r.lagReuses = measured.Count / offsetsPerInterval
 	s := lagSample{total: lag{isPartial: len(measured.UnknownShards) > 0}, unknownShards: measured.UnknownShards}
 	index := make(map[string]int)
-	for _, l := range measured.Partitions {
+	for l := range measured.Partitions {
 		if l.Records == 0 {
 			continue
 		}

@@ -21,7 +21,7 @@ func expect(t *testing.T, name string, got []int64, want ...int64) {
 // TestUnknownIsNotZero distinguishes idle subjects from omitted ones, from a pause and from an unavailable coordinator.
 func TestUnknownIsNotZero(t *testing.T) {
 	m := metrics.New(metrics.Options{})
-	lags := metrics.Lags{Partitions: []metrics.Lag{{Group: "g", Records: 4}, {Group: "g", Records: 3}}}
+	lags := metrics.ListedLags(metrics.Lag{Group: "g", Records: 4}, metrics.Lag{Group: "g", Records: 3})
 	r := New(Options{Metrics: m, MeasureLag: func(context.Context) metrics.Lags { return lags }})
 	m.Topic("small").BytesIn.Add(1)
 	m.API(int16(protocol.Produce)).Observe(8 * time.Millisecond)
@@ -31,11 +31,12 @@ func TestUnknownIsNotZero(t *testing.T) {
 	for i := range maxTopics {
 		m.Topic(fmt.Sprint("large", i)).BytesIn.Add(10)
 	}
-	lags.Partitions[1].Records = Unknown
+	lags = metrics.ListedLags(metrics.Lag{Group: "g", Records: 4}, metrics.Lag{Group: "g", Records: Unknown})
 	r.Sample(t.Context(), time.Now(), Interval)
 
 	m.Topic("small").BytesIn.Add(6)
-	lags = metrics.Lags{UnknownShards: []int32{1}}
+	lags = metrics.ListedLags()
+	lags.UnknownShards = []int32{1}
 	r.Sample(t.Context(), time.Now(), 2*Interval)
 
 	expect(t, "small topic", r.Topic("small").BytesIn, 1, Unknown, Unknown, 3)

@@ -2,6 +2,8 @@ package lag
 
 import (
 	"context"
+	"iter"
+	"slices"
 	"sync"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
@@ -33,44 +35,52 @@ type End struct {
 // RequestEnds returns one result for each query, whose partition must exist in img. It sends one request to each
 // leader, in which a partition appears once, and returns when all have responded or ctx ends.
 func (m *Meter) RequestEnds(ctx context.Context, img *metadata.Image, queries []Query) []End {
-	// A slot locates a query in the request to its leader, and in the response, which has the same order.
-	type slot struct{ topic, age int }
+	table := m.requestEndTable(ctx, img, slices.Values(queries))
+	ends := make([]End, len(queries))
+	for i, q := range queries {
+		ends[i] = table.find(q)
+	}
+	return ends
+}
+
+// An endTable holds the leaders' responses by partition. Unlike a list of Ends, it needs only a few bytes for each query.
+type endTable struct {
+	img        *metadata.Image
+	partitions map[*metadata.Partition]*partitionEnd
+}
+
+type partitionEnd struct {
+	topic      string
+	ageCount   int              // of the queries that request an age
+	ageOffsets []int64          // ascending and distinct
+	result     *partitionResult // nil unless the leader has responded
+}
+
+func (t endTable) findPartition(q Query) *metadata.Partition {
+	return t.img.Topic(q.Topic).Partitions[q.Partition]
+}
+
+// requestEndTable is like RequestEnds. It iterates over the queries twice.
+func (m *Meter) requestEndTable(ctx context.Context, img *metadata.Image, queries iter.Seq[Query]) endTable {
+	t := newEndTable(img, queries)
 	type leaderCall struct {
 		request protocol.ListOffsetsRequest
-		queries []int
+		ends    []*partitionEnd // in the order of the request, which the response keeps
 	}
-	ends := make([]End, len(queries))
-	slots := make([]slot, len(queries))
 	calls := make(map[metadata.BrokerID]*leaderCall)
-	requested := make(map[*metadata.Partition]int, len(queries)) // the index in Topics
-	for i, q := range queries {
-		ends[i] = End{Offset: Unknown, Start: Unknown, AgeMs: Unknown, Err: protocol.ErrLeaderNotAvailable}
-		p := img.Topic(q.Topic).Partitions[q.Partition]
+	for p, end := range t.partitions {
 		if p.Leader == metadata.NoLeader {
 			continue
 		}
+		if calls[p.Leader] == nil {
+			calls[p.Leader] = new(leaderCall)
+		}
 		call := calls[p.Leader]
-		if call == nil {
-			call = new(leaderCall)
-			calls[p.Leader] = call
-		}
-		call.queries = append(call.queries, i)
-		index, isRequested := requested[p]
-		if !isRequested {
-			index = len(call.request.Topics)
-			requested[p] = index
-			call.request.Topics = append(call.request.Topics, topicQuery{
-				Name: q.Topic, Partitions: []partitionQuery{{PartitionIndex: q.Partition}},
-			})
-		}
-		slots[i] = slot{topic: index, age: -1}
-		if q.AgeOffset >= 0 {
-			partition := &call.request.Topics[index].Partitions[0]
-			slots[i].age = len(partition.AgeOffsets)
-			partition.AgeOffsets = append(partition.AgeOffsets, q.AgeOffset)
-		}
+		call.ends = append(call.ends, end)
+		call.request.Topics = append(call.request.Topics, topicQuery{
+			Name: end.topic, Partitions: []partitionQuery{{PartitionIndex: p.ID, AgeOffsets: end.ageOffsets}},
+		})
 	}
-
 	var wg sync.WaitGroup
 	for leader, call := range calls {
 		wg.Go(func() {
@@ -79,25 +89,54 @@ func (m *Meter) RequestEnds(ctx context.Context, img *metadata.Image, queries []
 				return
 			}
 			topics := resp.Message.(*protocol.ListOffsetsResponse).Topics
-			for _, i := range call.queries {
-				if s := slots[i]; s.topic < len(topics) && len(topics[s.topic].Partitions) == 1 {
-					ends[i] = decodeEnd(&topics[s.topic].Partitions[0], s.age)
+			for i, end := range call.ends {
+				if i < len(topics) && len(topics[i].Partitions) == 1 {
+					end.result = &topics[i].Partitions[0]
 				}
 			}
 		})
 	}
 	wg.Wait()
-	return ends
+	return t
 }
 
-// decodeEnd converts a leader's result. age is an index into its ages, or negative.
-func decodeEnd(p *partitionResult, age int) End {
-	if p.ErrorCode != 0 {
-		return End{Offset: Unknown, Start: Unknown, AgeMs: Unknown, Err: protocol.Error(p.ErrorCode)}
+// newEndTable returns a table without results.
+func newEndTable(img *metadata.Image, queries iter.Seq[Query]) endTable {
+	t := endTable{img, make(map[*metadata.Partition]*partitionEnd)}
+	for q := range queries {
+		p := t.findPartition(q)
+		if t.partitions[p] == nil {
+			t.partitions[p] = &partitionEnd{topic: q.Topic}
+		}
+		if q.AgeOffset >= 0 {
+			t.partitions[p].ageCount++
+		}
 	}
-	end := End{Offset: p.Offset, Start: p.LogStartOffset, AgeMs: Unknown}
-	if age >= 0 && age < len(p.AgesMs) {
-		end.AgeMs = p.AgesMs[age]
+	for q := range queries {
+		if q.AgeOffset >= 0 {
+			end := t.partitions[t.findPartition(q)]
+			end.ageOffsets = append(slices.Grow(end.ageOffsets, end.ageCount-len(end.ageOffsets)), q.AgeOffset)
+		}
+	}
+	for _, end := range t.partitions {
+		slices.Sort(end.ageOffsets)
+		end.ageOffsets = slices.Compact(end.ageOffsets)
+	}
+	return t
+}
+
+// find returns the result of one of the table's queries.
+func (t endTable) find(q Query) End {
+	p := t.partitions[t.findPartition(q)]
+	if p.result == nil {
+		return End{Offset: Unknown, Start: Unknown, AgeMs: Unknown, Err: protocol.ErrLeaderNotAvailable}
+	}
+	if p.result.ErrorCode != 0 {
+		return End{Offset: Unknown, Start: Unknown, AgeMs: Unknown, Err: protocol.Error(p.result.ErrorCode)}
+	}
+	end := End{Offset: p.result.Offset, Start: p.result.LogStartOffset, AgeMs: Unknown}
+	if i, isRequested := slices.BinarySearch(p.ageOffsets, q.AgeOffset); isRequested && i < len(p.result.AgesMs) {
+		end.AgeMs = p.result.AgesMs[i]
 	}
 	return end
 }

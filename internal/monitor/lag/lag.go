@@ -67,12 +67,54 @@ func (m *Meter) Measure(ctx context.Context, withAges bool) metrics.Lags {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	img := m.Store.Image().Visible()
-	result, shared := m.listCommitted(ctx, img)
-	m.readShareState(ctx, shared, coordinatorTimeout)
-	// A share group's lag excludes the records after its start offset whose delivery is complete (KIP-1226).
-	completed := make([]int32, len(result.Partitions), len(result.Partitions)+len(shared))
-	for _, e := range shared {
-		topic := img.TopicByID(e.TopicID)
+	result, all := m.listPositions(ctx, img)
+	m.readShareState(ctx, all.shared, coordinatorTimeout)
+	queryOf := func(p groupOffset) Query {
+		if withAges {
+			return Query{Topic: p.Topic, Partition: p.Partition, AgeOffset: p.Committed}
+		}
+		return Query{Topic: p.Topic, Partition: p.Partition, AgeOffset: Unknown}
+	}
+	// The high watermarks are read after the offsets, so the lag is never too low.
+	ends := m.requestEndTable(ctx, img, func(yield func(Query) bool) {
+		all.each(func(p groupOffset) bool { return yield(queryOf(p)) })
+	})
+	for range all.each {
+		result.Count++
+	}
+	result.Partitions = func(yield func(metrics.Lag) bool) {
+		all.each(func(p groupOffset) bool { return yield(p.measure(ends.find(queryOf(p)))) })
+	}
+	return result
+}
+
+// positions holds the offsets of all groups of this broker.
+type positions struct {
+	img    *metadata.Image
+	shards []group.Positions
+	shared []share.Entry
+}
+
+// A groupOffset is a lag whose Records and AgeMs are not known yet.
+type groupOffset struct {
+	metrics.Lag
+	// completed counts the records after a share group's start offset whose delivery is complete. They are no lag (KIP-1226).
+	completed int32
+}
+
+// each yields the positions in the partitions that exist, group by group.
+func (all *positions) each(yield func(groupOffset) bool) {
+	for _, shard := range all.shards {
+		for _, g := range shard.Groups {
+			for _, p := range g.Positions {
+				if !yield(groupOffset{Lag: metrics.Lag{Group: g.ID, Topic: p.Topic.Name, Partition: p.Partition, Committed: p.Offset}}) {
+					return
+				}
+			}
+		}
+	}
+	for _, e := range all.shared {
+		topic := all.img.TopicByID(e.TopicID)
 		if topic == nil || !partitionExists(topic, e.Partition) {
 			continue
 		}
@@ -80,56 +122,37 @@ func (m *Meter) Measure(ctx context.Context, withAges bool) metrics.Lags {
 		if e.Err != nil || e.StartOffset < 0 { // the group's first fetch from the partition sets the start offset
 			l.Committed = Unknown
 		}
-		result.Partitions = append(result.Partitions, l)
-		completed = append(completed, max(e.DeliveryCompleteCount, 0))
-	}
-
-	// The high watermarks are read after the offsets, so the lag is never too low.
-	queries := make([]Query, len(result.Partitions))
-	for i, l := range result.Partitions {
-		queries[i] = Query{Topic: l.Topic, Partition: l.Partition, AgeOffset: Unknown}
-		if withAges {
-			queries[i].AgeOffset = l.Committed
+		if !yield(groupOffset{l, max(e.DeliveryCompleteCount, 0)}) {
+			return
 		}
 	}
-	for i, end := range m.RequestEnds(ctx, img, queries) {
-		l := &result.Partitions[i]
-		l.Records = Unknown
-		l.AgeMs = Unknown
-		if end.Err != nil || l.Committed == Unknown {
-			continue
-		}
-		l.Records = max(end.Offset-l.Committed-int64(completed[i]), 0)
-		l.AgeMs = end.AgeMs
-		if l.Records == 0 {
-			l.AgeMs = 0
-		}
-	}
-	return result
 }
 
-// listCommitted returns the committed offsets without their lag, and the partitions of the share groups.
-func (m *Meter) listCommitted(ctx context.Context, img *metadata.Image) (result metrics.Lags, shared []share.Entry) {
+func (p groupOffset) measure(end End) metrics.Lag {
+	l := p.Lag
+	l.Records, l.AgeMs = Unknown, Unknown
+	if end.Err != nil || l.Committed == Unknown {
+		return l
+	}
+	l.Records, l.AgeMs = max(end.Offset-l.Committed-int64(p.completed), 0), end.AgeMs
+	if l.Records == 0 {
+		l.AgeMs = 0
+	}
+	return l
+}
+
+// listPositions returns a result without partitions, and the positions without the state of the share groups.
+func (m *Meter) listPositions(ctx context.Context, img *metadata.Image) (result metrics.Lags, all *positions) {
 	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
-	shards := m.Groups.ListPositions(ctx)
-	for _, shard := range shards {
-		result.Offsets += len(shard.Committed)
-	}
-	result.Partitions = make([]metrics.Lag, 0, result.Offsets)
-	for _, shard := range shards {
+	all = &positions{img: img, shards: m.Groups.ListPositions(ctx, img)}
+	for _, shard := range all.shards {
+		result.Offsets += shard.Offsets
 		if shard.Err != nil {
 			result.UnknownShards = append(result.UnknownShards, shard.Shard)
 		}
-		for _, o := range shard.Committed {
-			if topic := img.Topic(o.Topic); topic != nil && partitionExists(topic, o.Partition) && o.Offset >= 0 && !o.Abandoned {
-				result.Partitions = append(result.Partitions, metrics.Lag{
-					Group: o.Group, Topic: o.Topic, Partition: o.Partition, Committed: o.Offset,
-				})
-			}
-		}
 		for _, key := range shard.Shared {
-			shared = append(shared, share.Entry{Key: key})
+			all.shared = append(all.shared, share.Entry{Key: key})
 		}
 	}
 	if topic := img.Topic(group.Topic); topic != nil {
@@ -139,7 +162,7 @@ func (m *Meter) listCommitted(ctx context.Context, img *metadata.Image) (result 
 			}
 		}
 	}
-	return result, shared
+	return result, all
 }
 
 func (m *Meter) readShareState(ctx context.Context, entries []share.Entry, timeout time.Duration) {

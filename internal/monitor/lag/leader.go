@@ -107,8 +107,9 @@ func (m *Meter) addAges(ctx context.Context, topics []topicQuery, results []topi
 	ages, _ := rpc.RunDetached(ctx, m.ageLookups, func() [][]int64 { // without ages, the coordinator reports them as unknown
 		ages := make([][]int64, len(lookups))
 		for i, l := range lookups {
-			for _, offset := range l.offsets {
-				ages[i] = append(ages[i], m.lookupAge(l.partition, record.Offset(offset), l.end, deadline, true))
+			ages[i] = l.offsets // each age replaces its offset in the copy
+			for j, offset := range l.offsets {
+				ages[i][j] = m.lookupAge(l.partition, record.Offset(offset), l.end, deadline, true)
 			}
 		}
 		return ages
