@@ -49,7 +49,7 @@ func (c *call) compare(ctx context.Context, n *candidate, l level, v *version) (
 	if v.Type != n.Type {
 		return []string{fmt.Sprintf("The new schema has the type %s, and version %d has %s", n.Type, v.number, v.Type)}, nil
 	}
-	earlier, err := c.parse(ctx, v.definition())
+	earlier, err := c.parseStored(ctx, v.entry)
 	if errors.As(err, new(*apiError)) {
 		return nil, invalidSchema.errorf("The schema cannot be compared with version %d: %v", v.number, err)
 	}

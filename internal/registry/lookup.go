@@ -173,7 +173,7 @@ func (c *call) identify(ctx context.Context, e *entry) (schema.Identity, error) 
 	if cached := e.identity.Load(); cached != nil {
 		return *cached, nil
 	}
-	parsed, err := c.parse(ctx, e.definition())
+	parsed, err := c.parseStored(ctx, e)
 	switch {
 	case err == nil:
 		identity, _ := parsed.Identity(schema.Canonical) // zero if it fails

@@ -40,20 +40,24 @@ func (c *call) withParser(work func(context.Context) error) error {
 }
 
 // parse parses a definition with its references. It fails with invalidSchema, or with the coordinator's error.
-func (c *call) parse(ctx context.Context, d *definition) (*schema.Schema, error) {
+func (c *call) parse(ctx context.Context, d *definition) (sizedSchema, error) {
 	var sources []schema.Source
 	if len(d.References) > 0 {
 		var err error
 		sources, err = view(c, func(s *state) ([]schema.Source, error) { return s.resolve(d.References) })
 		if err != nil {
-			return nil, err
+			return sizedSchema{}, err
 		}
 	}
 	parsed, err := schema.Parse(ctx, d.Type, d.Text, sources)
 	if err != nil {
-		return nil, newInvalidSchema(d.Type, err)
+		return sizedSchema{}, newInvalidSchema(d.Type, err)
 	}
-	return parsed, nil
+	size := len(d.Text)
+	for _, s := range sources {
+		size += len(s.Text)
+	}
+	return sizedSchema{parsed, size}, nil
 }
 
 func newInvalidSchema(t schema.Type, cause error) error {
@@ -172,9 +176,11 @@ func (c *call) bindReferences(s *state, references []schema.Reference) ([]schema
 }
 
 // parseCandidate sets n.parsed.
-func (c *call) parseCandidate(ctx context.Context, n *candidate) (err error) {
-	if n.parsed == nil {
-		n.parsed, err = c.parse(ctx, &n.definition)
+func (c *call) parseCandidate(ctx context.Context, n *candidate) error {
+	if n.parsed != nil {
+		return nil
 	}
+	parsed, err := c.parse(ctx, &n.definition)
+	n.parsed = parsed.Schema
 	return err
 }

@@ -80,6 +80,7 @@ type Registry struct {
 	lastServed atomic.Pointer[time.Time]
 	// parsers bounds the CPU and the memory that parsing and comparing schemas take.
 	parsers   *semaphore.Weighted
+	parsed    *parsedCache
 	responses [len(statusClasses)]atomic.Uint64
 }
 
@@ -88,7 +89,7 @@ var statusClasses = [...]string{"2xx", "4xx", "5xx"}
 
 // New returns a Registry. The caller must subscribe Apply to the metadata, and call Register and Run.
 func New(o Options) *Registry {
-	r := &Registry{opt: o, needed: make(chan struct{}), parsers: semaphore.NewWeighted(parserSlots)}
+	r := &Registry{opt: o, needed: make(chan struct{}), parsers: semaphore.NewWeighted(parserSlots), parsed: newParsedCache()}
 	r.start = sync.OnceFunc(func() { close(r.needed) })
 	r.Runtime = coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, RawRecords: true, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,

@@ -69,6 +69,8 @@ var routes = []route{
 	{"PUT /mode/{subject}", auth.AlterConfigs, (*call).setMode},
 	{"DELETE /mode/{subject}", auth.AlterConfigs, (*call).deleteMode},
 
+	{"POST /jocko/subjects", noOperation, (*call).describeSubjects},
+
 	{"GET /", noOperation, constant(struct{}{})},
 	{"POST /", noOperation, constant(struct{}{})},
 	{"GET /contexts", noOperation, constant([]string{"."})},
