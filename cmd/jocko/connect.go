@@ -174,7 +174,7 @@ func (c *connection) warnConnectionLost() {
 	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: lost connection to all brokers of %s, still retrying\n", c.describeAddresses())
 }
 
-// admin runs f with an admin client. A single deadline covers all of f.
+// admin runs f with an admin client. --timeout bounds each of its requests, and all of its retries together.
 func (c *connection) admin(
 	ctx context.Context,
 	f func(context.Context, client.Client) error,
@@ -192,9 +192,9 @@ func (c *connection) admin(
 
 // call is like admin for a client that is already open.
 func (c *connection) call(ctx context.Context, cl *kgo.Client, f func(context.Context, client.Client) error) error {
-	deadline, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
 	adm := client.Wrap(cl)
+	deadline, cancel := adm.WithRequestTimeout(ctx, c.timeout)
+	defer cancel()
 	adm.SetTimeoutMillis(c.timeoutMillis())
 	err := client.FlattenShardErrors(f(deadline, adm))
 	if errors.Is(err, client.ErrNoController) {

@@ -101,7 +101,6 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 	var failed error
 	// resetGroups sets resets and failed. A second call uses the same groups, so that it resets only those that the user has seen.
 	resetGroups := func(ctx context.Context, adm client.Client, commit bool) error {
-		resets, failed = []client.OffsetReset{}, nil
 		scopes, err := selection.resolve(ctx, adm)
 		if err != nil {
 			return err
@@ -115,27 +114,19 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 		if err != nil {
 			return err
 		}
-		members := map[string]*client.Group{}
-		for i := range found {
-			members[found[i].Group] = &found[i]
-		}
+		var resetters []*client.Resetter
 		for _, name := range names {
-			r := client.Resetter{
-				Adm:    adm,
-				Group:  name,
-				Target: target,
-				Scopes: scopes,
-				File:   file[name],
-				Share:  c.share,
-			}
-			list, err := r.Run(ctx, members[name], missing[name], commit)
-			// An export needs no permission to commit, because it also serves as a backup of the offsets.
-			if err == nil && !commit && (!c.export || cmd.Flags().Changed(dryRunFlag)) {
-				err = r.CheckCommit(ctx, list)
-			}
-			resets = append(resets, list...)
-			failed = errors.Join(failed, err)
+			resetters = append(resetters, &client.Resetter{Adm: adm, Group: name, Target: target, Scopes: scopes, File: file[name], Share: c.share})
 		}
+		mode := client.CheckReset
+		switch {
+		case commit:
+			mode = client.ExecuteReset
+		case c.export && !cmd.Flags().Changed(dryRunFlag):
+			mode = client.PlanReset
+		}
+		resets, failed = client.ResetGroups(ctx, resetters, found, missing, mode)
+		resets = append([]client.OffsetReset{}, resets...) // JSON has [] for none
 		return nil
 	}
 	describeLoss := func(ctx context.Context, adm client.Client, w io.Writer) (string, error) {

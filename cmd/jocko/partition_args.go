@@ -123,17 +123,10 @@ func (s partitionSelection) topics() []string {
 }
 
 // resolve returns a scope for each topic or partition of the selection, or nil if it is empty. It does not check that they
-// exist. It fails like client.ResolveName.
+// exist. It fails like client.ResolveNames.
 func (s partitionSelection) resolve(ctx context.Context, adm client.Client) ([]client.TopicScope, error) {
-	scopes := slices.Clone(s.scopes)
-	for _, name := range s.names {
-		scope, err := client.ResolveName(ctx, adm, name)
-		if err != nil {
-			return nil, err
-		}
-		scopes = append(scopes, scope)
-	}
-	return scopes, nil
+	named, err := client.ResolveNames(ctx, adm, s.names)
+	return slices.Concat(s.scopes, named), err
 }
 
 // lookup returns the selected partitions by topic. It fails like resolve and client.LookupScopes.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -120,27 +119,23 @@ func listSubjects(ctx context.Context, registry *schemaregistry.Client, pattern 
 
 // describeSubjects completes listings that have only names.
 func describeSubjects(ctx context.Context, registry *schemaregistry.Client, subjects []subjectListing) error {
-	const concurrentRequests = 8
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrentRequests)
-	for i := range subjects {
-		s := &subjects[i]
-		group.Go(func() (err error) {
-			if s.Versions, err = registry.Versions(ctx, s.Subject); err != nil {
-				return err
-			}
-			last, err := registry.Get(ctx, s.Subject, slices.Max(s.Versions))
-			if err != nil {
-				return err
-			}
-			level, err := registry.GetSetting(ctx, schemaregistry.Compatibility, s.Subject)
-			s.ID = last.ID
-			s.Type = last.Type
-			s.Compatibility = level.Value
-			return err
-		})
+	names := make([]string, len(subjects))
+	for i, s := range subjects {
+		names[i] = s.Subject
 	}
-	return group.Wait()
+	states := registry.ReadSubjects(ctx, names, schemaregistry.ReadOptions{})
+	for i := range subjects {
+		s, state := &subjects[i], states[subjects[i].Subject]
+		if state.Err != nil {
+			return state.Err
+		}
+		for _, v := range state.Versions {
+			s.Versions = append(s.Versions, v.Version)
+			s.ID, s.Type = v.ID, v.Type
+		}
+		s.Compatibility = state.Compatibility.Value
+	}
+	return nil
 }
 
 func printSubjectNames(out io.Writer, subjects []subjectListing) error {

@@ -43,12 +43,12 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName,
 			Configs: []protocol.DescribeConfigsResponseDescribeConfigsResourceResult{},
 		}
+		slices.Sort(r.ConfigurationKeys)
 		var entries []config.Entry
 		err := tooMany
 		if err == nil {
-			entries, err = b.configEntries(rq, r)
+			entries, err = b.configEntries(rq, r, m.OnlyTopicOverrides)
 		}
-		slices.Sort(r.ConfigurationKeys)
 		if err == nil {
 			out.ErrorMessage = new("") // Kafka sends an empty message on success
 		} else {
@@ -88,7 +88,7 @@ func checkDescribedResources(rq *Request, n int) error {
 
 // configEntries lists the configs of one resource.
 func (b *Broker) configEntries(rq *Request,
-	r *protocol.DescribeConfigsRequestDescribeConfigsResource,
+	r *protocol.DescribeConfigsRequestDescribeConfigsResource, onlyTopicOverrides bool,
 ) ([]config.Entry, error) {
 	if err := rq.checkConfigs(r.ResourceType, r.ResourceName, describeConfigPermissions); err != nil {
 		return nil, err
@@ -103,7 +103,11 @@ func (b *Broker) configEntries(rq *Request,
 		if t == nil {
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
-		entries := config.DescribeTopic(own, b.config(rq), t.Partitions[0].EstablishedReplicas())
+		isWanted := func(name string) bool {
+			_, isSet := own[name]
+			return keyRequested(r.ConfigurationKeys, name) && (isSet || !onlyTopicOverrides)
+		}
+		entries := config.DescribeTopicKeys(own, b.config(rq), t.Partitions[0].EstablishedReplicas(), isWanted)
 		if len(r.ConfigurationKeys) > 0 && b.Derived != nil {
 			entries = append(entries, b.Derived(r.ResourceName)...)
 		}

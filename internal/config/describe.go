@@ -56,7 +56,12 @@ type Value struct {
 // DescribeTopic returns all configs of a topic with the given overrides. The default of min.insync.replicas depends
 // on the number of replicas.
 func DescribeTopic(overrides map[string]string, b *Broker, replicas int) []Entry {
-	entries := describeInherited(Topics, SourceTopic, overrides, b)
+	return DescribeTopicKeys(overrides, b, replicas, anyKey)
+}
+
+// DescribeTopicKeys is like DescribeTopic, but spends no time on the keys that are not wanted.
+func DescribeTopicKeys(overrides map[string]string, b *Broker, replicas int, isWanted func(name string) bool) []Entry {
+	entries := describeInherited(Topics, SourceTopic, overrides, b, isWanted)
 	ReplaceDefault(entries, MinInsyncReplicas, MinISR(0, replicas))
 	return entries
 }
@@ -73,17 +78,22 @@ func ReplaceDefault(entries []Entry, k Int, effective int) {
 
 // DescribeGroup returns all configs of a group with the given overrides.
 func DescribeGroup(overrides map[string]string, b *Broker) []Entry {
-	return describeInherited(Groups, SourceGroup, overrides, b)
+	return describeInherited(Groups, SourceGroup, overrides, b, anyKey)
 }
 
 // DescribeClientMetrics returns the configs of a client metrics subscription.
 func DescribeClientMetrics(overrides map[string]string) []Entry {
-	return describeInherited(Clients, SourceClientMetrics, overrides, nil)
+	return describeInherited(Clients, SourceClientMetrics, overrides, nil, anyKey)
 }
 
-func describeInherited(s *Set, source Source, overrides map[string]string, b *Broker) []Entry {
+func anyKey(string) bool { return true }
+
+func describeInherited(s *Set, source Source, overrides map[string]string, b *Broker, isWanted func(name string) bool) []Entry {
 	var entries []Entry
 	for k := range s.All() {
+		if !isWanted(k.Name) {
+			continue
+		}
 		if _, set := overrides[k.Name]; k.Internal && !set && !(source == SourceGroup &&
 			k.setOnBroker(b)) {
 			continue

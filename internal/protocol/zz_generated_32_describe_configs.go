@@ -7,6 +7,8 @@ type DescribeConfigsRequest struct {
 	Resources            []DescribeConfigsRequestDescribeConfigsResource // v0+
 	IncludeSynonyms      bool                                            // v1+
 	IncludeDocumentation bool                                            // v3+
+	// A topic's result has only the configs that are set on that topic, and no inherited ones.
+	OnlyTopicOverrides bool // v4+, tag 1000, Jocko extension
 }
 
 // Default sets every field to Kafka's default.
@@ -50,7 +52,16 @@ func (m *DescribeConfigsRequest) encode(e *Encoder, version int16) {
 		e.Bool(m.IncludeDocumentation)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.OnlyTopicOverrides {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.OnlyTopicOverrides {
+			at := e.beginTag(1000)
+			e.Bool(m.OnlyTopicOverrides)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -63,8 +74,18 @@ func (m *DescribeConfigsRequest) decode(d *Decoder, version int16) {
 	} else {
 		m.IncludeDocumentation = false
 	}
+	m.OnlyTopicOverrides = false
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.OnlyTopicOverrides = d.Bool()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 

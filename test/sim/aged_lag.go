@@ -132,7 +132,7 @@ func resetGroup(ctx context.Context, adm client.Client, group string, unread unr
 		}
 		r.File[tp.Topic][tp.Index] = batches[0].offset
 	}
-	_, err = r.Run(ctx, &found[0], nil, true)
+	_, err = r.Run(ctx, &found[0], nil, client.ExecuteReset)
 	return err
 }
 

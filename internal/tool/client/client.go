@@ -75,8 +75,10 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 			}
 		}
 	}
+	trips := new(roundTrips)
 	wire, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.WithHooks(responses),
+		kgo.WithHooks(responses, trips),
+		kgo.WithContext(context.WithValue(context.Background(), roundTripsKey{}, trips)),
 		kgo.MaxVersions(envelope.Versions()),
 		kgo.SeedBrokers(o.Seeds...),
 		kgo.ClientID(o.Name),

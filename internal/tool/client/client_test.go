@@ -240,14 +240,14 @@ func TestLagAndReset(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := Resetter{Adm: c, Group: "g", Target: ResetTarget{Kind: ResetShiftBy, N: 5}}
-	plan, err := r.Run(ctx, &groups[0], nil, false)
+	plan, err := r.Run(ctx, &groups[0], nil, PlanReset)
 	if err != nil || len(plan) != 1 || plan[0].Offset != 9 || plan[0].Result != "planned" {
 		t.Errorf("planned %+v, %v", plan, err)
 	}
 	if got := lag(); got != 6 {
 		t.Errorf("got lag %d after a dry run, want 6", got)
 	}
-	plan, err = r.Run(ctx, &groups[0], nil, true)
+	plan, err = r.Run(ctx, &groups[0], nil, ExecuteReset)
 	if err != nil || plan[0].Result != "reset" || lag() != 1 {
 		t.Errorf("reset %+v, %v", plan, err)
 	}

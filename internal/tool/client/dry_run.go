@@ -38,16 +38,36 @@ func BrokerConfigIs(ctx context.Context, adm Client, key, value string) bool {
 
 // configValue returns the value of a config, or "" if it cannot be read.
 func configValue(ctx context.Context, adm Client, r ConfigResource, key string) string {
-	found, err := DescribeConfigs(ctx, adm, []ConfigResource{r}, []string{key}, false)
-	if err != nil || len(found[0].Configs) == 0 {
-		return ""
+	return configValues(ctx, adm, []ConfigResource{r}, key)[r.Name]
+}
+
+// configValues returns a config of resources of one type, by their names. It omits those that cannot be read.
+func configValues(ctx context.Context, adm Client, resources []ConfigResource, key string) map[string]string {
+	if len(resources) == 0 {
+		return nil
 	}
-	return found[0].Configs[0].ValueText()
+	values := make(map[string]string, len(resources))
+	found, _ := DescribeConfigs(ctx, adm, resources, []string{key}, false)
+	for i := range found {
+		if len(found[i].Configs) > 0 {
+			values[resources[i].Name] = found[i].Configs[0].ValueText()
+		}
+	}
+	return values
 }
 
 // CleanupPolicy returns a topic's cleanup.policy, such as "compact,delete", or "" if the client cannot read it.
 func CleanupPolicy(ctx context.Context, adm Client, topic string) string {
-	return configValue(ctx, adm, ConfigResource{kmsg.ConfigResourceTypeTopic, topic}, "cleanup.policy")
+	return cleanupPolicies(ctx, adm, []string{topic})[topic]
+}
+
+// cleanupPolicies is CleanupPolicy for several topics, with one request.
+func cleanupPolicies(ctx context.Context, adm Client, topics []string) map[string]string {
+	var resources []ConfigResource
+	for _, topic := range topics {
+		resources = append(resources, ConfigResource{kmsg.ConfigResourceTypeTopic, topic})
+	}
+	return configValues(ctx, adm, resources, "cleanup.policy")
 }
 
 // CheckTopicDeletions is the dry run of DeleteTopics, and returns what that would return as failed.
@@ -66,9 +86,8 @@ func CheckTopicDeletions(ctx context.Context, adm Client, topics []string) (map[
 		op = kmsg.ACLOperationDescribe
 	}
 	disabled := BrokerConfigIs(ctx, adm, config.DeleteTopicEnable.Name, "false")
-	failed := make(map[string]error, len(topics))
-	for _, topic := range topics {
-		err := CheckTopic(ctx, adm, topic, op)
+	failed := CheckTopics(ctx, adm, topics, op)
+	for topic, err := range failed {
 		switch {
 		case disabled:
 			err = kerr.TopicDeletionDisabled
@@ -150,9 +169,10 @@ func PlanGroupDeletions(ctx context.Context, adm Client, names []string, ifExist
 		}
 	}
 	changes = []GroupChange{}
+	denials := CheckGroups(ctx, adm, names, kmsg.ACLOperationDelete)
 	for _, name := range names {
 		// As in the broker, a missing permission takes precedence.
-		err := cmp.Or(CheckGroup(ctx, adm, name, kmsg.ACLOperationDelete), errors.Unwrap(errs[name]))
+		err := cmp.Or(denials[name], errors.Unwrap(errs[name]))
 		change, err := newGroupChange(name, ResultPlanned, err, ifExists)
 		changes = append(changes, change)
 		failed = errors.Join(failed, err)
@@ -178,16 +198,17 @@ func PlanOffsetDeletions(ctx context.Context, adm Client, group string, scopes [
 		return nil, fmt.Errorf("group %s: %w", group, err)
 	}
 	results := kadm.DeleteOffsetsResponses{}
+	topicErrs := CheckTopics(ctx, adm, set.Topics(), kmsg.ACLOperationRead)
+	meta, _ := requestMetadata(ctx, adm, set.Topics()) // topicErrs has its error
 	for topic, partitions := range set {
-		topicErr := CheckTopic(ctx, adm, topic, kmsg.ACLOperationRead)
+		topicErr := topicErrs[topic]
 		if topicErr == nil && g.subscribesTo(topic) {
 			topicErr = kerr.GroupSubscribedToTopic
 		}
-		_, existing, _ := LookupTopic(ctx, adm, topic, nil) // topicErr has its error
 		results[topic] = make(map[int32]error)
 		for p := range partitions {
 			results[topic][p] = topicErr
-			if topicErr == nil && !slices.Contains(existing, p) {
+			if _, exists := meta.Topics[topic].Partitions[p]; topicErr == nil && !exists {
 				results[topic][p] = kerr.UnknownTopicOrPartition
 			}
 		}
@@ -221,53 +242,22 @@ func (g *Group) subscribesTo(topic string) bool {
 	})
 }
 
-// CheckCommit completes the dry run of a reset. It marks the entries of plan, a result of Run, that the client may not
-// commit as failed, and returns their errors.
-func (r *Resetter) CheckCommit(ctx context.Context, plan []OffsetReset) error {
-	if len(plan) == 0 {
-		return nil
-	}
-	groupErr := CheckGroup(ctx, r.Adm, r.Group, kmsg.ACLOperationRead)
-	byTopic := make(map[string]error)
-	var errs []error
-	for i := range plan {
-		line := &plan[i]
-		err, checked := byTopic[line.Topic]
-		if !checked {
-			err = cmp.Or(groupErr, CheckTopic(ctx, r.Adm, line.Topic, kmsg.ACLOperationRead))
-			byTopic[line.Topic] = err
-		}
-		if err == nil {
-			continue
-		}
-		line.Result, line.Error = "failed", ErrorText(err)
-		if !checked {
-			errs = append(errs, fmt.Errorf("group %s: topic %s: %w", r.Group, line.Topic, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // CheckTrims is the dry run of ExecuteTrims. It marks the entries of plan that would be rejected as failed, and joins their
 // errors in failed. It fails if the end offsets cannot be listed.
 func CheckTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error) {
-	partitions := make(map[string][]int32)
+	var topics []string
 	for _, line := range plan {
-		partitions[line.Topic] = append(partitions[line.Topic], line.Partition)
+		topics = append(topics, line.Topic)
 	}
-	mirrored, _ := ListMirroredTopics(ctx, adm) // the trim itself needs no permission on the cluster
-	rejections := make(map[string]error)
-	ends := make(map[string]map[int32]int64)
-	for topic, ids := range partitions {
-		rejections[topic] = checkTrimmable(ctx, adm, topic, mirrored)
-		if ends[topic], err = offsetsAt(ctx, adm, topic, ids, AtLatest); err != nil {
-			return nil, err
-		}
+	rejections := checkTrimmable(ctx, adm, slices.Compact(slices.Sorted(slices.Values(topics))))
+	ends, err := ListOffsets(ctx, adm.Wire, listTrimmed(plan), AtLatest, 0)
+	if err != nil {
+		return nil, err
 	}
 	for i := range plan {
 		line := &plan[i]
 		err := rejections[line.Topic]
-		if end := ends[line.Topic][line.Partition]; err == nil && line.Before > end {
+		if end := ends[line.id()]; err == nil && line.Before > end {
 			err = WithMessage(kerr.OffsetOutOfRange, fmt.Sprintf("the partition ends at offset %d", end))
 		}
 		if err != nil {
@@ -277,21 +267,22 @@ func CheckTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error
 	return failed, nil
 }
 
-// checkTrimmable returns the error with which DeleteRecords would fail for every partition of a topic.
-func checkTrimmable(ctx context.Context, adm Client, topic string, mirrored MirroredTopics) error {
-	if err := CheckTopic(ctx, adm, topic, kmsg.ACLOperationDelete); err != nil {
-		return err
+// checkTrimmable returns, for each topic, the error with which DeleteRecords would fail for every partition of it.
+func checkTrimmable(ctx context.Context, adm Client, topics []string) map[string]error {
+	mirrored, _ := ListMirroredTopics(ctx, adm) // the trim itself needs no permission on the cluster
+	policies := cleanupPolicies(ctx, adm, topics)
+	rejections := CheckTopics(ctx, adm, topics, kmsg.ACLOperationDelete)
+	for topic, denial := range rejections {
+		var internal, policy error
+		if IsInternalTopic(topic) {
+			internal = kerr.InvalidTopicException
+		}
+		if policies[topic] != "" && !strings.Contains(policies[topic], "delete") {
+			policy = WithMessage(kerr.PolicyViolation, noDeletePolicy)
+		}
+		rejections[topic] = cmp.Or(denial, internal, mirrored.CheckWritable(topic), policy)
 	}
-	if IsInternalTopic(topic) {
-		return kerr.InvalidTopicException
-	}
-	if err := mirrored.CheckWritable(topic); err != nil {
-		return err
-	}
-	if policy := CleanupPolicy(ctx, adm, topic); policy != "" && !strings.Contains(policy, "delete") {
-		return WithMessage(kerr.PolicyViolation, noDeletePolicy)
-	}
-	return nil
+	return rejections
 }
 
 // checkElections marks the elections that have no eligible candidate as failed. partitions has the state of each election's

@@ -82,17 +82,18 @@ func DeleteOffsets(ctx context.Context, adm Client, group string,
 // expandScopes is like LookupScopes, but does not check that explicit partitions exist.
 func expandScopes(ctx context.Context, adm Client, scopes []TopicScope) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
+	var wholeTopics []TopicScope
 	for _, s := range scopes {
-		partitions := s.Partitions
-		if partitions == nil {
-			var err error
-			if _, partitions, err = LookupTopic(ctx, adm, s.Topic, nil); err != nil {
-				return nil, err
-			}
+		if s.Partitions == nil {
+			wholeTopics = append(wholeTopics, s)
 		}
-		set.Add(s.Topic, partitions...)
+		set.Add(s.Topic, s.Partitions...)
 	}
-	return set, nil
+	found, err := LookupTopics(ctx, adm, wholeTopics)
+	for _, t := range found {
+		set.Add(t.Name, t.Partitions...)
+	}
+	return set, err
 }
 
 // newOffsetDeletions converts and sorts the errors of partitions. success is the result of those that have none.

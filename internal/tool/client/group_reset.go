@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -39,46 +37,57 @@ type Resetter struct {
 // ErrGroupMoved means that a reset would skip or repeat other records than its preview showed.
 var ErrGroupMoved = errors.New("the committed offset has changed since the preview, so nothing was reset")
 
-// Run plans the reset and, if execute is set, commits it. found is the group, or nil if the lookup failed with
-// lookupErr.
-func (r *Resetter) Run(ctx context.Context, found *Group, lookupErr error,
-	execute bool,
-) ([]OffsetReset, error) {
-	if err := r.checkAllowed(found, lookupErr); err != nil {
-		return nil, err
+// ResetMode says what a reset does with its plan.
+type ResetMode int
+
+const (
+	PlanReset    ResetMode = iota
+	CheckReset             // also marks the entries that the client may not commit as failed
+	ExecuteReset           // commits the plan
+)
+
+// Run is ResetGroups for one group, which is nil if its lookup failed with lookupErr.
+func (r *Resetter) Run(ctx context.Context, found *Group, lookupErr error, mode ResetMode) ([]OffsetReset, error) {
+	var groups []Group
+	if found != nil {
+		groups = append(groups, *found)
 	}
-	committed, err := r.currentOffsets(ctx, found)
-	if err != nil {
-		return nil, fmt.Errorf("group %s: %w", r.Group, err)
-	}
-	partitions, err := r.partitions(ctx, committed)
-	if err != nil {
-		return nil, fmt.Errorf("group %s: %w", r.Group, err)
-	}
-	var plan []OffsetReset
-	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
-		list, err := r.planTopic(ctx, topic, partitions[topic], committed)
-		if err != nil {
-			return nil, fmt.Errorf("group %s: %w", r.Group, err)
-		}
-		plan = append(plan, list...)
-	}
-	if execute {
-		err = r.commit(ctx, plan, found != nil && found.Type == GroupShare || found == nil && r.Share)
-	}
-	return plan, err
+	return ResetGroups(ctx, []*Resetter{r}, groups, map[string]error{r.Group: lookupErr}, mode)
 }
 
-// currentOffsets returns the group's committed offsets, or a share group's start offsets.
-func (r *Resetter) currentOffsets(ctx context.Context, found *Group) (kadm.OffsetResponses, error) {
-	switch {
-	case found == nil:
+// ResetGroups returns the plans of resetters that have the same client and target, in their order. found and lookupErrs are
+// the results of LookupGroups. A group that fails does not affect the others, and the error joins those of all groups.
+//
+// The groups share each request, except for their commits.
+func ResetGroups(ctx context.Context, resetters []*Resetter, found []Group, lookupErrs map[string]error, mode ResetMode,
+) (plan []OffsetReset, err error) {
+	if len(resetters) == 0 {
 		return nil, nil
-	case found.Type == GroupShare:
-		offsets, _, err := fetchShareOffsets(ctx, r.Adm.Wire, r.Group)
-		return offsets, err
 	}
-	return r.Adm.FetchOffsets(ctx, r.Group)
+	byName := make(map[string]*Group, len(found))
+	for i := range found {
+		byName[found[i].Group] = &found[i]
+	}
+	batch := resetBatch{adm: resetters[0].Adm, target: resetters[0].Target}
+	for _, r := range resetters {
+		g := &groupReset{Resetter: r, found: byName[r.Group]}
+		g.err = r.checkAllowed(g.found, lookupErrs[r.Group])
+		batch.groups = append(batch.groups, g)
+	}
+	batch.fetchCommitted(ctx)
+	batch.findPartitions(ctx)
+	batch.plan(ctx)
+	switch mode {
+	case CheckReset:
+		batch.checkCommits(ctx)
+	case ExecuteReset:
+		batch.commit(ctx)
+	}
+	for _, g := range batch.groups {
+		plan = append(plan, g.lines...)
+		err = errors.Join(err, g.err)
+	}
+	return plan, err
 }
 
 // checkAllowed rejects a group that has members, and a missing group unless the partitions are given explicitly.
@@ -98,62 +107,6 @@ func (r *Resetter) checkAllowed(found *Group, lookupErr error) error {
 			r.Group, found.State, Plural(int64(len(found.Members)), "member"), kerr.NonEmptyGroup)
 	}
 	return nil
-}
-
-// partitions returns the partitions to reset, by topic.
-func (r *Resetter) partitions(ctx context.Context,
-	committed kadm.OffsetResponses,
-) (map[string][]int32, error) {
-	scopes := r.Scopes
-	switch {
-	case r.File != nil:
-		for topic, offsets := range r.File {
-			scopes = append(scopes, TopicScope{topic, slices.Sorted(maps.Keys(offsets))})
-		}
-	case scopes == nil:
-		for topic, offsets := range committed {
-			scopes = append(scopes, TopicScope{topic, slices.Sorted(maps.Keys(offsets))})
-		}
-	}
-	return LookupScopes(ctx, r.Adm, scopes)
-}
-
-func (r *Resetter) planTopic(ctx context.Context, topic string, partitions []int32,
-	committed kadm.OffsetResponses,
-) ([]OffsetReset, error) {
-	starts, err := offsetsAt(ctx, r.Adm, topic, partitions, AtEarliest)
-	if err != nil {
-		return nil, err
-	}
-	ends, err := offsetsAt(ctx, r.Adm, topic, partitions, AtLatest)
-	if err != nil {
-		return nil, err
-	}
-	var byTime map[int32]int64
-	if r.Target.Kind == ResetToTime {
-		if byTime, err = offsetsAt(ctx, r.Adm, topic, partitions, r.Target.N); err != nil {
-			return nil, err
-		}
-	}
-	var plan []OffsetReset
-	for _, p := range partitions {
-		line := OffsetReset{Group: r.Group, Topic: topic, Partition: p, Result: "planned"}
-		bounds := offsetBounds{
-			current: -1, start: starts[p], end: ends[p], byTime: byTime[p],
-			planned: r.File[topic][p],
-		}
-		if o, ok := committed.Lookup(topic, p); ok && o.Err == nil && o.At >= 0 {
-			bounds.current, line.Current = o.At, new(o.At)
-		}
-		if previewed, ok := r.Previewed[topic][p]; ok && previewed != bounds.current {
-			return nil, fmt.Errorf("%s: %w", PartitionName(topic, p), ErrGroupMoved)
-		}
-		if line.Offset, line.Note, err = r.Target.resolve(bounds); err != nil {
-			return nil, fmt.Errorf("%s: %w", PartitionName(topic, p), err)
-		}
-		plan = append(plan, line)
-	}
-	return plan, nil
 }
 
 // commit commits the plan and records each entry's result in it.

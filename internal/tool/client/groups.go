@@ -158,17 +158,21 @@ type TopicScope struct {
 func LookupScopes(ctx context.Context, adm Client,
 	scopes []TopicScope,
 ) (map[string][]int32, error) {
-	found := map[string][]int32{}
-	for _, s := range scopes {
-		_, partitions, err := LookupTopic(ctx, adm, s.Topic, s.Partitions)
-		if err != nil {
-			return nil, err
-		}
-		all := append(found[s.Topic], partitions...)
-		slices.Sort(all)
-		found[s.Topic] = slices.Compact(all)
+	topics, err := LookupTopics(ctx, adm, scopes)
+	return mergeTopics(topics), err
+}
+
+// mergeTopics returns the sorted partitions of each topic, which may occur several times.
+func mergeTopics(topics []FoundTopic) map[string][]int32 {
+	merged := map[string][]int32{}
+	for _, t := range topics {
+		merged[t.Name] = append(merged[t.Name], t.Partitions...)
 	}
-	return found, nil
+	for name, partitions := range merged {
+		slices.Sort(partitions)
+		merged[name] = slices.Compact(partitions)
+	}
+	return merged
 }
 
 // ListGroups returns the groups of the given types and states, sorted by name. A nil filter matches all. On success

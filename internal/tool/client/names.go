@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -31,33 +32,40 @@ func ParsePartitionName(name string) (tp protocol.TopicPartition, ok bool) {
 	return tp, err == nil && tp.String() == name
 }
 
-// ResolveName returns the scope of a name that may be a topic's or a partition's, such as "orders-3". It is the
+// ResolveNames returns the scope of each name, which may be a topic's or a partition's, such as "orders-3". It is the
 // partition only if that exists and the topic does not. A name that is neither is returned as a topic, for the caller to
-// report. A name that does not end in a partition number needs no request.
+// report. It sends one request, or none if no name ends in a partition number.
 //
 // It fails if the request does. It also fails rather than guess if the partition exists, and the topic exists too or is
 // hidden by ACLs; the error then shows the unambiguous forms.
-func ResolveName(ctx context.Context, adm Client, name string) (TopicScope, error) {
-	tp, ok := ParsePartitionName(name)
-	if !ok {
-		return TopicScope{Topic: name}, nil
-	}
-	// kadm's Metadata would fail as a whole if one of the topics is hidden.
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}, {Topic: &tp.Topic}}
-	resp, err := req.RequestWith(ctx, adm.AnyBroker())
-	if err != nil {
-		return TopicScope{}, err
-	}
-	var topicErr error
-	var isPartition bool
-	for _, t := range resp.Topics {
-		if t.Topic != nil && *t.Topic == name {
-			topicErr = kerr.ErrorForCode(t.ErrorCode)
-		} else {
-			isPartition = int(tp.Partition) < len(t.Partitions)
+func ResolveNames(ctx context.Context, adm Client, names []string) ([]TopicScope, error) {
+	var candidates []string
+	for _, name := range names {
+		if tp, ok := ParsePartitionName(name); ok {
+			candidates = append(candidates, name, tp.Topic)
 		}
 	}
+	var meta kadm.Metadata
+	var err error
+	if len(candidates) > 0 {
+		// Client.Metadata would fail as a whole if one of the topics is hidden.
+		if meta, err = requestMetadata(ctx, adm, slices.Compact(slices.Sorted(slices.Values(candidates)))); err != nil {
+			return nil, err
+		}
+	}
+	scopes := make([]TopicScope, len(names))
+	for i, name := range names {
+		if scopes[i], err = resolveName(meta.Topics, name); err != nil {
+			return nil, err
+		}
+	}
+	return scopes, nil
+}
+
+func resolveName(topics kadm.TopicDetails, name string) (TopicScope, error) {
+	tp, ok := ParsePartitionName(name)
+	isPartition := ok && int(tp.Partition) < len(topics[tp.Topic].Partitions)
+	topicErr := topics[name].Err
 	choices := fmt.Sprintf("write %s:%d for the partition, or %s:all for the topic", tp.Topic, tp.Partition, name)
 	switch {
 	case !isPartition:

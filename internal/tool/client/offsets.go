@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Special timestamps for ListOffsets.
@@ -25,99 +26,159 @@ const (
 // ReadCommitted is the isolation level that hides open and aborted transactions.
 const ReadCommitted int8 = 1
 
-// LookupTopic returns a topic's ID and its sorted partitions. If only is not nil, it checks that those partitions
-// exist and returns them instead. It fails with kerr.UnknownTopicOrPartition for a missing topic or partition, or with
-// the error of the request or of the topic.
-func LookupTopic(ctx context.Context, adm Client, topic string,
-	only []int32,
-) (kadm.TopicID, []int32, error) {
-	meta, err := adm.Metadata(ctx, topic)
+// A FoundTopic is an existing topic with some of its partitions.
+type FoundTopic struct {
+	Name       string
+	ID         kadm.TopicID
+	Partitions []int32
+}
+
+// LookupTopics returns the topic of each scope, in their order, with the scope's partitions or else with all of them, sorted. It
+// sends one request. It fails with kerr.UnknownTopicOrPartition for a missing topic or partition, or with the error of the request
+// or of a topic.
+func LookupTopics(ctx context.Context, adm Client, scopes []TopicScope) ([]FoundTopic, error) {
+	if len(scopes) == 0 {
+		return nil, nil // a request without topics would list all
+	}
+	meta, err := adm.Metadata(ctx, listScopeTopics(scopes)...)
+	if err != nil {
+		return nil, err
+	}
+	return findScopes(meta.Topics, scopes)
+}
+
+// LookupTopic is LookupTopics for one topic. A nil only selects all partitions.
+func LookupTopic(ctx context.Context, adm Client, topic string, only []int32) (kadm.TopicID, []int32, error) {
+	found, err := LookupTopics(ctx, adm, []TopicScope{{topic, only}})
 	if err != nil {
 		return kadm.TopicID{}, nil, err
 	}
-	t := meta.Topics[topic]
-	if t.Err != nil {
-		return t.ID, nil, fmt.Errorf("topic %s: %w", topic, t.Err)
-	}
-	for _, p := range only {
-		if _, ok := t.Partitions[p]; !ok {
-			return t.ID, nil, fmt.Errorf("topic %s has %s; partition %d does not exist: %w",
-				topic, Plural(int64(len(t.Partitions)), "partition"), p,
-				kerr.UnknownTopicOrPartition)
-		}
-	}
-	if only == nil {
-		only = slices.Sorted(maps.Keys(t.Partitions))
-	}
-	return t.ID, only, nil
+	return found[0].ID, found[0].Partitions, nil
 }
 
-// ListOffsets returns each partition's offset for a timestamp, which may be a special one. The results are sorted by
-// partition and carry per-partition errors. It fails only if a request does, and then names the partitions of that one.
-func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitions []int32,
-	timestamp int64, isolation int8,
-) ([]PartitionOffset, error) {
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = topic
-	for _, id := range partitions {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = id, timestamp
-		t.Partitions = append(t.Partitions, p)
+// listScopeTopics returns each topic once.
+func listScopeTopics(scopes []TopicScope) []string {
+	names := make([]string, len(scopes))
+	for i, s := range scopes {
+		names[i] = s.Topic
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// findScopes is LookupTopics for metadata that has the scopes' topics.
+func findScopes(topics kadm.TopicDetails, scopes []TopicScope) ([]FoundTopic, error) {
+	found := make([]FoundTopic, len(scopes))
+	for i, s := range scopes {
+		t := topics[s.Topic]
+		if t.Err != nil {
+			return nil, fmt.Errorf("topic %s: %w", s.Topic, t.Err)
+		}
+		for _, p := range s.Partitions {
+			if _, exists := t.Partitions[p]; !exists {
+				return nil, fmt.Errorf("topic %s has %s; partition %d does not exist: %w",
+					s.Topic, Plural(int64(len(t.Partitions)), "partition"), p, kerr.UnknownTopicOrPartition)
+			}
+		}
+		found[i] = FoundTopic{s.Topic, t.ID, s.Partitions}
+		if s.Partitions == nil {
+			found[i].Partitions = slices.Sorted(maps.Keys(t.Partitions))
+		}
+	}
+	return found, nil
+}
+
+// Offsets holds an offset for each of some partitions.
+type Offsets map[protocol.TopicPartition]int64
+
+// FlattenPartitions returns the partitions of a map from topics to partition numbers, sorted.
+func FlattenPartitions(byTopic map[string][]int32) (list []protocol.TopicPartition) {
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		for _, p := range slices.Sorted(slices.Values(byTopic[topic])) {
+			list = append(list, protocol.TopicPartition{Topic: topic, Partition: p})
+		}
+	}
+	return list
+}
+
+// ListOffsets returns each partition's offset for a timestamp, which may be a special one. It sends one request to each leader.
+// It is for callers that need every offset: unlike ListLeaderOffsets, it waits for an election, and fails if any partition does.
+func ListOffsets(ctx context.Context, wire *kgo.Client, partitions []protocol.TopicPartition, timestamp int64, isolation int8,
+) (Offsets, error) {
+	listing := requestOffsets(ctx, wire, partitions, timestamp, isolation)
+	return listing.offsets, listing.check(partitions)
+}
+
+// An offsetListing has either the offset or the error of each requested partition.
+type offsetListing struct {
+	offsets Offsets
+	errs    map[protocol.TopicPartition]error
+}
+
+func requestOffsets(ctx context.Context, wire *kgo.Client, partitions []protocol.TopicPartition, timestamp int64, isolation int8,
+) offsetListing {
+	l := offsetListing{make(Offsets, len(partitions)), make(map[protocol.TopicPartition]error)}
+	if len(partitions) == 0 {
+		return l
+	}
+	for _, shard := range wire.RequestSharded(ctx, newListOffsetsRequest(partitions, timestamp, isolation)) {
+		if shard.Err != nil {
+			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+				for _, p := range t.Partitions {
+					l.errs[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = shard.Err
+				}
+			}
+			continue
+		}
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				id := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+					l.errs[id] = err
+				} else {
+					l.offsets[id] = p.Offset
+				}
+			}
+		}
+	}
+	return l
+}
+
+// newListOffsetsRequest names each partition once, because a broker rejects duplicates.
+func newListOffsetsRequest(partitions []protocol.TopicPartition, timestamp int64, isolation int8) *kmsg.ListOffsetsRequest {
+	byTopic := make(map[string][]int32)
+	for _, p := range partitions {
+		byTopic[p.Topic] = append(byTopic[p.Topic], p.Partition)
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = isolation
-	req.Topics = append(req.Topics, t)
-	var responses []kmsg.ListOffsetsResponseTopic
-	for _, shard := range client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, fmt.Errorf("%s: %w", describeShard(topic, shard), shard.Err)
+	for topic, ids := range byTopic {
+		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		slices.Sort(ids)
+		for _, id := range slices.Compact(ids) {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.Timestamp = id, timestamp
+			t.Partitions = append(t.Partitions, p)
 		}
-		responses = append(responses, shard.Resp.(*kmsg.ListOffsetsResponse).Topics...)
+		req.Topics = append(req.Topics, t)
 	}
-	var list []PartitionOffset
-	for _, t := range responses {
-		for _, p := range t.Partitions {
-			o := PartitionOffset{
-				Topic: t.Topic, Partition: p.Partition, Offset: p.Offset,
-				Timestamp: p.Timestamp, LeaderEpoch: p.LeaderEpoch,
-			}
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				o.Error, o.err = err.Error(), err
-			}
-			list = append(list, o)
-		}
-	}
-	slices.SortFunc(list, func(a, b PartitionOffset) int {
-		return cmp.Compare(a.Partition, b.Partition)
+	return req
+}
+
+// check returns the error of the first of the partitions that has no offset, with a name such as "orders-3 and 2 more".
+func (l offsetListing) check(partitions []protocol.TopicPartition) error {
+	failed := slices.DeleteFunc(slices.Clone(partitions), func(p protocol.TopicPartition) bool {
+		_, isListed := l.offsets[p]
+		return isListed
 	})
-	return list, nil
-}
-
-// describeShard names the partitions of topic in a part of a ListOffsets request, such as "orders-3 and 2 more".
-func describeShard(topic string, shard kgo.ResponseShard) string {
-	req, ok := shard.Req.(*kmsg.ListOffsetsRequest)
-	if !ok || len(req.Topics) == 0 || len(req.Topics[0].Partitions) == 0 {
-		return "topic " + topic
+	if len(failed) == 0 {
+		return nil
 	}
-	partitions := req.Topics[0].Partitions
-	name := PartitionName(topic, partitions[0].Partition)
-	if len(partitions) > 1 {
-		return fmt.Sprintf("%s and %d more", name, len(partitions)-1)
+	name := PartitionName(failed[0].Topic, failed[0].Partition)
+	if len(failed) > 1 {
+		name += fmt.Sprintf(" and %d more", len(failed)-1)
 	}
-	return name
-}
-
-// OffsetsByPartition returns the offsets by partition, and the joined per-partition errors.
-func OffsetsByPartition(listed []PartitionOffset) (map[int32]int64, error) {
-	found := make(map[int32]int64, len(listed))
-	var errs []error
-	for _, o := range listed {
-		found[o.Partition] = o.Offset
-		if o.err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", PartitionName(o.Topic, o.Partition), o.err))
-		}
-	}
-	return found, errors.Join(errs...)
+	return fmt.Errorf("%s: %w", name, cmp.Or(l.errs[failed[0]], errOmitted))
 }
 
 // wrapBrokerError prefixes err with the ID of the broker that returned it.
@@ -134,6 +195,4 @@ type PartitionOffset struct {
 	Timestamp   int64  `json:"timestamp"`
 	LeaderEpoch int32  `json:"leader_epoch"`
 	Error       string `json:"error,omitempty"`
-
-	err error // the cause of Error
 }

@@ -3,13 +3,14 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"time"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/base/timing"
 )
 
 // The functions of this file predict authorization without a write, from the authorized operations that brokers report
@@ -104,26 +105,42 @@ func FindHiddenTopics(ctx context.Context, adm Client, names []string) (map[stri
 // CheckTopic returns kerr.TopicAuthorizationFailed unless the client may perform op on a topic, and otherwise the topic's
 // error, such as kerr.UnknownTopicOrPartition. It never creates the topic. It also fails if the request does.
 func CheckTopic(ctx context.Context, adm Client, topic string, op kmsg.ACLOperation) error {
-	t, err := describeTopicOperations(ctx, adm, topic)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(operationSet(t.AuthorizedOperations).check(op, kerr.TopicAuthorizationFailed), kerr.ErrorForCode(t.ErrorCode))
+	return CheckTopics(ctx, adm, []string{topic}, op)[topic]
 }
 
-// describeTopicOperations returns a topic's metadata with its authorized operations. Its error is in the result.
-func describeTopicOperations(ctx context.Context, adm Client, topic string) (*kmsg.MetadataResponseTopic, error) {
+// CheckTopics returns the result of CheckTopic for each topic, and sends one request.
+func CheckTopics(ctx context.Context, adm Client, topics []string, op kmsg.ACLOperation) map[string]error {
+	results := make(map[string]error, len(topics))
+	for topic, o := range describeTopicOperations(ctx, adm, topics) {
+		results[topic] = o.err
+		if t := o.value; t != nil {
+			results[topic] = cmp.Or(operationSet(t.AuthorizedOperations).check(op, kerr.TopicAuthorizationFailed), kerr.ErrorForCode(t.ErrorCode))
+		}
+	}
+	return results
+}
+
+// describeTopicOperations returns each topic's metadata with its authorized operations, or the error of the request. The
+// error of a topic is in its metadata.
+func describeTopicOperations(ctx context.Context, adm Client, topics []string) map[string]outcome[*kmsg.MetadataResponseTopic] {
+	outcomes := make(map[string]outcome[*kmsg.MetadataResponseTopic], len(topics))
+	if len(topics) == 0 {
+		return outcomes // a request without topics would list all
+	}
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	req.IncludeTopicAuthorizedOperations = true
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
+	}
 	resp, err := req.RequestWith(ctx, adm.AnyBroker())
-	if err != nil {
-		return nil, err
+	for _, topic := range topics {
+		outcomes[topic] = outcome[*kmsg.MetadataResponseTopic]{err: cmp.Or(err, errOmitted)}
 	}
-	if len(resp.Topics) != 1 {
-		return nil, errors.New("topic is missing from the response")
+	for i := 0; err == nil && i < len(resp.Topics); i++ {
+		t := &resp.Topics[i]
+		outcomes[*cmp.Or(t.Topic, new(""))] = outcome[*kmsg.MetadataResponseTopic]{value: t}
 	}
-	return &resp.Topics[0], nil
+	return outcomes
 }
 
 // describeAnyGroupRequest is a DescribeGroups request of version 5 at most. Such a request succeeds, and so reports the
@@ -135,38 +152,61 @@ func (describeAnyGroupRequest) MaxVersion() int16 { return 5 }
 // CheckGroup returns kerr.GroupAuthorizationFailed unless the client may perform op on a group, which need not exist. It
 // also fails if the group has no coordinator, or if a request fails.
 func CheckGroup(ctx context.Context, adm Client, group string, op kmsg.ACLOperation) error {
-	allowed, err := groupOperations(ctx, adm, group)
-	if err != nil {
-		return err
-	}
-	return allowed.check(op, kerr.GroupAuthorizationFailed)
+	return CheckGroups(ctx, adm, []string{group}, op)[group]
 }
 
-// groupOperations returns the client's operations on a group. It fails like CheckGroup does for DESCRIBE.
-func groupOperations(ctx context.Context, adm Client, group string) (operationSet, error) {
-	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, []string{group})
-	coordinator := adm.FindGroupCoordinators(ctx, group)[group]
-	if coordinator.Err != nil {
-		return 0, coordinator.Err
+// CheckGroups returns the result of CheckGroup for each group, and sends one request to each coordinator.
+func CheckGroups(ctx context.Context, adm Client, groups []string, op kmsg.ACLOperation) map[string]error {
+	results := make(map[string]error, len(groups))
+	for group, o := range describeGroupOperations(ctx, adm, groups) {
+		results[group] = cmp.Or(o.err, o.value.check(op, kerr.GroupAuthorizationFailed))
 	}
-	req := &kmsg.DescribeGroupsRequest{Groups: []string{group}, IncludeAuthorizedOperations: true}
+	return results
+}
+
+// describeGroupOperations returns the client's operations on each group, or the error that CheckGroup has for DESCRIBE.
+func describeGroupOperations(ctx context.Context, adm Client, groups []string) map[string]outcome[operationSet] {
+	outcomes := make(map[string]outcome[operationSet], len(groups))
+	if len(groups) == 0 {
+		return outcomes
+	}
+	groups = slices.Compact(slices.Sorted(slices.Values(groups)))
+	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, groups)
+	coordinators := adm.FindGroupCoordinators(ctx, groups...)
+	byCoordinator := make(map[int32][]string)
+	for _, group := range groups {
+		c := coordinators[group]
+		outcomes[group] = outcome[operationSet]{err: cmp.Or(c.Err, errOmitted)}
+		if c.Err == nil {
+			byCoordinator[c.NodeID] = append(byCoordinator[c.NodeID], group)
+		}
+	}
+	for id, groups := range byCoordinator {
+		described, err := describeLoadedGroups(ctx, adm, id, groups)
+		for _, group := range groups {
+			outcomes[group] = outcome[operationSet]{err: cmp.Or(err, errOmitted)}
+		}
+		for _, g := range described {
+			outcomes[g.Group] = outcome[operationSet]{operationSet(g.AuthorizedOperations), kerr.ErrorForCode(g.ErrorCode)}
+		}
+	}
+	return outcomes
+}
+
+// describeLoadedGroups repeats its request while the coordinator loads one of the groups, until ctx ends.
+func describeLoadedGroups(ctx context.Context, adm Client, coordinator int32, groups []string) ([]kmsg.DescribeGroupsResponseGroup, error) {
+	req := &kmsg.DescribeGroupsRequest{Groups: groups, IncludeAuthorizedOperations: true}
+	isLoading := func(g kmsg.DescribeGroupsResponseGroup) bool {
+		return g.ErrorCode == kerr.CoordinatorLoadInProgress.Code
+	}
 	for {
-		resp, err := adm.Wire.Broker(int(coordinator.NodeID)).RetriableRequest(ctx, describeAnyGroupRequest{req})
+		resp, err := adm.Wire.Broker(int(coordinator)).RetriableRequest(ctx, describeAnyGroupRequest{req})
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		groups := resp.(*kmsg.DescribeGroupsResponse).Groups
-		if len(groups) != 1 {
-			return 0, orMissingResult(nil)
-		}
-		err = kerr.ErrorForCode(groups[0].ErrorCode)
-		if !errors.Is(err, kerr.CoordinatorLoadInProgress) {
-			return operationSet(groups[0].AuthorizedOperations), err
-		}
-		select {
-		case <-time.After(retryBackoff):
-		case <-ctx.Done():
-			return 0, err
+		described := resp.(*kmsg.DescribeGroupsResponse).Groups
+		if !slices.ContainsFunc(described, isLoading) || !timing.Sleep(ctx, retryBackoff) {
+			return described, nil
 		}
 	}
 }
@@ -200,10 +240,11 @@ func DescribePermissions(ctx context.Context, adm Client, topic, group *string) 
 		AlterQuotas: onCluster.allows(kmsg.ACLOperationAlterConfigs) || !onCluster.allows(kmsg.ACLOperationDescribe),
 	}
 	if topic != nil {
-		t, err := describeTopicOperations(ctx, adm, *topic)
-		if err != nil {
-			return nil, err
+		described := describeTopicOperations(ctx, adm, []string{*topic})[*topic]
+		if described.err != nil {
+			return nil, described.err
 		}
+		t := described.value
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return nil, err
 		}
@@ -215,10 +256,11 @@ func DescribePermissions(ctx context.Context, adm Client, topic, group *string) 
 		p.DeleteTopic = p.Trim || onCluster == allClusterOperations // as in CheckTopicDeletions
 	}
 	if group != nil {
-		onGroup, err := groupOperations(ctx, adm, *group)
-		if err != nil {
-			return nil, err
+		described := describeGroupOperations(ctx, adm, []string{*group})[*group]
+		if described.err != nil {
+			return nil, described.err
 		}
+		onGroup := described.value
 		p.ResetOffsets = onGroup.allows(kmsg.ACLOperationRead)
 		p.DeleteGroup = onGroup.allows(kmsg.ACLOperationDelete)
 	}

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/storage/retention"
 	"github.com/travisjeffery/jocko/internal/storage/retention/forecast"
 )
@@ -19,7 +22,7 @@ import (
 // ClusterModel is a forecast.Cluster together with the configs of its topics.
 type ClusterModel struct {
 	*forecast.Cluster
-	topics []config.Map // non-default configs of each topic
+	topics []config.Map // of each topic: its own configs, and perhaps the non-default ones that it inherits
 	broker config.Map   // one broker's non-default configs, for new topics
 	tiers  Tiers
 }
@@ -83,14 +86,43 @@ func surveyOnce(ctx context.Context, adm Client) (*ClusterModel, error) {
 	if err := incomplete.Absorb(err); err != nil {
 		return nil, err
 	}
-	configs, err := DescribeConfigs(ctx, adm, topicResources(names), nil, false)
+	configs, err := describeTopicOverrides(ctx, adm, names)
 	if err != nil {
 		return nil, err
 	}
 	for i := range topics {
-		s.addTopic(&topics[i], &configs[i])
+		s.addTopic(&topics[i], configs[topics[i].Topic])
 	}
 	return &s.ClusterModel, incomplete.Err()
+}
+
+// describeTopicOverrides returns the keys, values and sources of each topic's configs, by topic. A topic may lack the configs that it
+// inherits, which would be nearly all of the response. It fails if the request does, or with the errors of topics.
+func describeTopicOverrides(ctx context.Context, adm Client, topics []string) (map[string]*Configs, error) {
+	req := protocol.DescribeConfigsRequest{OnlyTopicOverrides: true}
+	found := make(map[string]*Configs, len(topics))
+	for _, topic := range topics {
+		found[topic] = new(Configs)
+		req.Resources = append(req.Resources, protocol.DescribeConfigsRequestDescribeConfigsResource{
+			ResourceType: int8(kmsg.ConfigResourceTypeTopic), ResourceName: topic,
+		})
+	}
+	var resp protocol.DescribeConfigsResponse
+	if err := sendExtended(ctx, adm.AnyBroker(), &req, &resp); err != nil {
+		return nil, fmt.Errorf("configs of topics: %w", err)
+	}
+	var errs []error
+	for _, r := range resp.Results {
+		if err := CodeError(r.ErrorCode, r.ErrorMessage); err != nil {
+			errs = append(errs, fmt.Errorf("topic %s: %w", r.ResourceName, err))
+		}
+		configs := new(Configs)
+		for _, c := range r.Configs {
+			configs.Configs = append(configs.Configs, ConfigEntry{Key: c.Name, Value: c.Value, Source: kmsg.ConfigSource(c.ConfigSource).String()})
+		}
+		found[r.ResourceName] = configs
+	}
+	return found, errors.Join(errs...)
 }
 
 // brokerConfigs returns the non-default configs of the broker of the first directory, which stands in for all of them.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/base/textfile"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // Trim is the deletion of records from one partition.
@@ -40,68 +41,74 @@ type TrimPoint struct {
 func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	before TrimPoint,
 ) ([]Trim, error) {
-	var plan []Trim
-	for topic, ids := range partitions {
-		starts, err := offsetsAt(ctx, adm, topic, ids, AtEarliest)
-		if err != nil {
+	ids := FlattenPartitions(partitions)
+	starts, err := ListOffsets(ctx, adm.Wire, ids, AtEarliest, 0)
+	if err != nil {
+		return nil, err
+	}
+	var found, ends Offsets
+	if !before.Absolute {
+		// The ends are listed first. Otherwise they could include a record that is newer than the time.
+		if ends, err = ListOffsets(ctx, adm.Wire, ids, AtLatest, 0); err != nil {
 			return nil, err
 		}
-		var found, ends map[int32]int64
-		if !before.Absolute {
-			// The ends are listed first. Otherwise they could include a record that is newer than the time.
-			if ends, err = offsetsAt(ctx, adm, topic, ids, AtLatest); err != nil {
-				return nil, err
-			}
-			if found, err = offsetsAt(ctx, adm, topic, ids, before.At); err != nil {
-				return nil, err
-			}
+		if found, err = ListOffsets(ctx, adm.Wire, ids, before.At, 0); err != nil {
+			return nil, err
 		}
-		for _, id := range ids {
-			line := Trim{Topic: topic, Partition: id, Before: before.At, Start: starts[id]}
-			switch {
-			case before.Absolute:
-			case found[id] < 0:
-				line.Before = ends[id]
-			default:
-				line.Before = found[id]
-			}
-			plan = append(plan, line)
+	}
+	var plan []Trim
+	for _, id := range ids {
+		line := Trim{Topic: id.Topic, Partition: id.Partition, Before: before.At, Start: starts[id]}
+		switch {
+		case before.Absolute:
+		case found[id] < 0:
+			line.Before = ends[id]
+		default:
+			line.Before = found[id]
 		}
+		plan = append(plan, line)
 	}
 	return sortTrims(plan), nil
 }
 
 // ResolveTrims completes a plan that was read from a file: it fills in the log start offsets, and replaces -1 with the high
-// watermark. It fails like LookupTopic, or if an offset cannot be listed.
+// watermark. It fails like LookupTopics, or if an offset cannot be listed.
 func ResolveTrims(ctx context.Context, adm Client, plan []Trim) error {
-	byTopic := map[string][]int32{}
+	var scopes []TopicScope
 	for _, line := range plan {
-		byTopic[line.Topic] = append(byTopic[line.Topic], line.Partition)
+		scopes = append(scopes, TopicScope{line.Topic, []int32{line.Partition}})
 	}
-	for topic, ids := range byTopic {
-		if _, _, err := LookupTopic(ctx, adm, topic, ids); err != nil {
-			return err
-		}
-		starts, err := offsetsAt(ctx, adm, topic, ids, AtEarliest)
-		if err != nil {
-			return err
-		}
-		ends, err := offsetsAt(ctx, adm, topic, ids, AtLatest)
-		if err != nil {
-			return err
-		}
-		for i := range plan {
-			line := &plan[i]
-			if line.Topic != topic {
-				continue
-			}
-			line.Start = starts[line.Partition]
-			if line.Before < 0 {
-				line.Before = ends[line.Partition]
-			}
+	if _, err := LookupTopics(ctx, adm, scopes); err != nil {
+		return err
+	}
+	starts, err := ListOffsets(ctx, adm.Wire, listTrimmed(plan), AtEarliest, 0)
+	if err != nil {
+		return err
+	}
+	ends, err := ListOffsets(ctx, adm.Wire, listTrimmed(plan), AtLatest, 0)
+	if err != nil {
+		return err
+	}
+	for i := range plan {
+		line := &plan[i]
+		line.Start = starts[line.id()]
+		if line.Before < 0 {
+			line.Before = ends[line.id()]
 		}
 	}
 	return nil
+}
+
+func (t *Trim) id() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: t.Topic, Partition: t.Partition}
+}
+
+func listTrimmed(plan []Trim) []protocol.TopicPartition {
+	ids := make([]protocol.TopicPartition, len(plan))
+	for i := range plan {
+		ids[i] = plan[i].id()
+	}
+	return ids
 }
 
 func sortTrims(plan []Trim) []Trim {
@@ -112,17 +119,6 @@ func sortTrims(plan []Trim) []Trim {
 		plan[i].Result = "planned"
 	}
 	return plan
-}
-
-// offsetsAt returns each partition's offset for a timestamp, which may be a special one.
-func offsetsAt(ctx context.Context, adm Client, topic string, partitions []int32,
-	at int64,
-) (map[int32]int64, error) {
-	listed, err := ListOffsets(ctx, adm.Wire, topic, partitions, at, 0)
-	if err != nil {
-		return nil, err
-	}
-	return OffsetsByPartition(listed)
 }
 
 // ExecuteTrims deletes the records and stores each entry's result in plan. failed joins the per-partition errors.

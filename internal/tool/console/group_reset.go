@@ -44,7 +44,7 @@ func planReset(ctx context.Context, c *call, in resetQuery) ([]client.OffsetRese
 	if in.Topic != "" {
 		r.Scopes = []client.TopicScope{newScope(in.Topic, in.Partition)}
 	}
-	return runReset(ctx, &r, false)
+	return runReset(ctx, &r, client.PlanReset)
 }
 
 // groupOffsets are the offsets that a reset commits.
@@ -68,7 +68,7 @@ func resetOffsets(ctx context.Context, c *call, in groupOffsets) ([]client.Offse
 		Adm: c.adm, Group: in.Group, Target: client.ResetTarget{Kind: client.ResetFromFile},
 		File: indexOffsets(in.Offsets), Previewed: indexOffsets(in.Previewed),
 	}
-	plan, err := runReset(ctx, &r, true)
+	plan, err := runReset(ctx, &r, client.ExecuteReset)
 	if errors.Is(err, client.ErrGroupMoved) {
 		return nil, statusErrorf(http.StatusConflict, "%v", err)
 	}
@@ -87,11 +87,11 @@ func indexOffsets(offsets []partitionOffset) map[string]map[int32]int64 {
 	return index
 }
 
-// runReset returns the offsets that r selects, and commits them if execute is set.
-func runReset(ctx context.Context, r *client.Resetter, execute bool) ([]client.OffsetReset, error) {
+// runReset returns the offsets that r selects, and commits them if mode says so.
+func runReset(ctx context.Context, r *client.Resetter, mode client.ResetMode) ([]client.OffsetReset, error) {
 	found, err := lookupGroup(ctx, r.Adm, r.Group)
 	if err != nil {
 		return nil, err
 	}
-	return r.Run(ctx, &found[0], nil, execute)
+	return r.Run(ctx, &found[0], nil, mode)
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
@@ -127,35 +126,24 @@ type subjectSummary struct {
 	Error         string                      `json:"error,omitempty"`
 }
 
-// summarizeSubjects sends requests for each subject, because the REST API cannot list compatibility levels.
 func summarizeSubjects(ctx context.Context, c *call, subjects []string) (map[string]*subjectSummary, error) {
 	subjects, err := c.keepReadable(ctx, subjects)
 	if err != nil {
 		return nil, err
 	}
-	registry := c.registry()
 	summaries := make(map[string]*subjectSummary)
-	var requests errgroup.Group
-	requests.SetLimit(4)
-	for _, subject := range subjects {
-		summary := new(subjectSummary)
+	for subject, state := range c.registry().ReadSubjects(ctx, subjects, schemaregistry.ReadOptions{CheckWanted: c.attended.Err}) {
+		summary := &subjectSummary{Compatibility: state.Compatibility}
 		summaries[subject] = summary
-		requests.Go(func() error {
-			if err := c.attended.Err(); err != nil {
-				return err
-			}
-			latest, err := registry.Get(ctx, subject, schemaregistry.Latest)
-			if err == nil {
-				summary.Type, summary.Version = latest.Type, latest.Version
-				summary.Compatibility, err = registry.GetSetting(ctx, schemaregistry.Compatibility, subject)
-			}
-			if err != nil {
-				summary.Error = client.ErrorText(err)
-			}
-			return nil
-		})
+		if len(state.Versions) > 0 {
+			latest := state.Versions[len(state.Versions)-1]
+			summary.Type, summary.Version = latest.Type, latest.Version
+		}
+		if state.Err != nil {
+			summary.Error = client.ErrorText(state.Err)
+		}
 	}
-	return summaries, requests.Wait()
+	return summaries, c.attended.Err()
 }
 
 type schemaLocation struct {

@@ -80,13 +80,10 @@ func (w *batchWriter) withLeaders(ctx context.Context, f func() error) error {
 func (w *batchWriter) listOffsets(ctx context.Context, at int64) ([]int64, error) {
 	offsets := make([]int64, len(w.topic.Partitions))
 	return offsets, retry(ctx, func() error {
-		listed, err := client.ListOffsets(ctx, w.adm.Wire, w.topic.Topic, w.topic.Partitions.Numbers(), at, 0)
-		if err != nil {
-			return err
-		}
-		byPartition, err := client.OffsetsByPartition(listed)
-		for partition, offset := range byPartition {
-			offsets[partition] = offset
+		partitions := client.FlattenPartitions(map[string][]int32{w.topic.Topic: w.topic.Partitions.Numbers()})
+		listed, err := client.ListOffsets(ctx, w.adm.Wire, partitions, at, 0)
+		for id, offset := range listed {
+			offsets[id.Partition] = offset
 		}
 		return err
 	})

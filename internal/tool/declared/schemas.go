@@ -6,13 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/travisjeffery/jocko/internal/base/textfile"
-	"github.com/travisjeffery/jocko/internal/tool/client"
 	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
 
@@ -130,7 +127,8 @@ func (s *plannedSchema) definition() (d schemaregistry.Definition, isResolved bo
 // addSchemas plans the compatibility levels first, so that they apply to the new versions. followsGlobalLevel says that
 // the plan has changed the global level before.
 func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, entries []Schema, followsGlobalLevel bool) error {
-	changesLevel, err := p.addLevels(ctx, registry, entries)
+	stored := readStoredSchemas(ctx, registry, entries)
+	changesLevel, err := p.addLevels(ctx, stored, entries)
 	if err != nil {
 		return err
 	}
@@ -143,7 +141,7 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 			if named := numbered[subjectVersion{ref.Subject, ref.Version}]; named != nil && ref.Version != 0 {
 				target = named
 			} else if target != nil && ref.Version != 0 {
-				if _, err := registry.Get(ctx, ref.Subject, ref.Version); err == nil {
+				if stored.hasVersion(ctx, ref.Subject, ref.Version) {
 					target = nil // it needs no entry
 				}
 			}
@@ -152,7 +150,7 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 		last[s.Subject] = s
 		numbered[subjectVersion{s.Subject, s.SourceVersion}] = s
 		if d, isResolved := s.definition(); isResolved {
-			existing, err := registry.Lookup(ctx, s.Subject, d)
+			existing, err := stored.lookUp(ctx, s.Subject, d)
 			if err != nil && !isRejection(err) { // a rejection is reported with the change
 				return fmt.Errorf("subject %s: %w", s.Subject, err)
 			}
@@ -177,13 +175,14 @@ func (p *Plan) addSchemas(ctx context.Context, registry *schemaregistry.Client, 
 }
 
 // addLevels plans the compatibility levels, and returns the subjects whose level changes.
-func (p *Plan) addLevels(ctx context.Context, registry *schemaregistry.Client, entries []Schema) (map[string]bool, error) {
+func (p *Plan) addLevels(ctx context.Context, stored storedSchemas, entries []Schema) (map[string]bool, error) {
+	registry := stored.registry
 	changesLevel := make(map[string]bool)
 	for _, s := range entries {
 		if s.Compatibility == "" || changesLevel[s.Subject] || !p.includes(s.setting(compatibilityField)) {
 			continue
 		}
-		current, err := registry.GetSetting(ctx, schemaregistry.Compatibility, s.Subject)
+		current, err := stored.getLevel(ctx, s.Subject)
 		if err != nil {
 			return nil, fmt.Errorf("subject %s: %w", s.Subject, err)
 		}
@@ -250,98 +249,4 @@ func (s *plannedSchema) register(ctx context.Context, registry *schemaregistry.C
 	registered, err := registry.Register(ctx, s.Subject, d)
 	s.version = registered.Version
 	return err
-}
-
-// registryTopic holds the state of a registry.
-const registryTopic = "_schemas"
-
-// readSchemas reads all versions. Each follows those that it refers to. The topics must have been read.
-func (f *File) readSchemas(ctx context.Context, registry *schemaregistry.Client) error {
-	subjects, err := registry.Subjects(ctx)
-	if errors.Is(err, client.ErrNoRegistry) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if registry.IsBuiltIn() { // it creates its own topic
-		f.Topics = slices.DeleteFunc(f.Topics, func(t Topic) bool { return t.Name == registryTopic })
-	}
-	e := schemaExport{
-		remaining: make(map[string][]schemaregistry.Version), levels: make(map[string]string),
-		last: make(map[string]int), positions: make(map[subjectVersion]int),
-	}
-	subjects = slices.DeleteFunc(subjects, func(subject string) bool { return !f.hasSubject(subject) })
-	for unread := slices.Clone(subjects); len(unread) > 0; unread = unread[1:] {
-		subject := unread[0]
-		if _, isRead := e.remaining[subject]; isRead {
-			continue
-		}
-		if e.remaining[subject], err = registry.GetAll(ctx, subject); err != nil {
-			return fmt.Errorf("subject %s: %w", subject, err)
-		}
-		if !f.isWholeCluster() {
-			unread = append(unread, listReferredSubjects(e.remaining[subject])...)
-		}
-		level, err := registry.GetSetting(ctx, schemaregistry.Compatibility, subject)
-		if err != nil {
-			return fmt.Errorf("subject %s: %w", subject, err)
-		}
-		if !level.Inherited {
-			e.levels[subject] = strings.ToLower(level.Value)
-		}
-	}
-	for _, subject := range subjects {
-		if versions := e.remaining[subject]; len(versions) > 0 {
-			e.addUpTo(subject, versions[len(versions)-1].Version)
-		}
-	}
-	f.Schemas = e.entries
-	if !f.isWholeCluster() {
-		return nil
-	}
-	return f.readGlobalLevel(ctx, registry)
-}
-
-func listReferredSubjects(versions []schemaregistry.Version) (subjects []string) {
-	for _, v := range versions {
-		for _, ref := range v.References {
-			subjects = append(subjects, ref.Subject)
-		}
-	}
-	return subjects
-}
-
-// schemaExport orders the versions of a registry.
-type schemaExport struct {
-	remaining map[string][]schemaregistry.Version // by subject, oldest first
-	levels    map[string]string                   // the overrides that are not in an entry yet
-	last      map[string]int                      // the version of each subject's last entry
-	positions map[subjectVersion]int              // in entries
-	entries   []Schema
-}
-
-// addUpTo adds the remaining versions of a subject up to and including a version.
-func (e *schemaExport) addUpTo(subject string, version int) {
-	for len(e.remaining[subject]) > 0 && e.remaining[subject][0].Version <= version {
-		v := e.remaining[subject][0]
-		e.remaining[subject] = e.remaining[subject][1:]
-		for _, ref := range v.References {
-			e.addUpTo(ref.Subject, ref.Version)
-		}
-		entry := Schema{Subject: subject, Type: v.Type, Compatibility: e.levels[subject], Text: v.Format()}
-		for _, ref := range v.References {
-			// Another registry numbers the versions differently if some were deleted, or have the same meaning.
-			if ref.Version == e.last[ref.Subject] {
-				ref.Version = 0
-			} else if i, ok := e.positions[subjectVersion{ref.Subject, ref.Version}]; ok {
-				e.entries[i].SourceVersion = ref.Version
-			}
-			entry.References = append(entry.References, SchemaReference(ref))
-		}
-		delete(e.levels, subject)
-		e.last[subject] = v.Version
-		e.positions[subjectVersion{subject, v.Version}] = len(e.entries)
-		e.entries = append(e.entries, entry)
-	}
 }

@@ -45,11 +45,8 @@ func checkReset(ctx context.Context, c *cluster, p position) error {
 		Adm: c.adm, Group: p.group, Target: client.ResetTarget{Kind: client.ResetToEarliest},
 		Scopes: []client.TopicScope{{Topic: p.Topic, Partitions: []int32{p.Partition}}},
 	}
-	plan, err := reset.Run(ctx, &found[0], nil, false)
-	if err != nil {
-		return err
-	}
-	return reset.CheckCommit(ctx, plan)
+	_, err = reset.Run(ctx, &found[0], nil, client.CheckReset)
+	return err
 }
 
 // checkGroups reports consumer groups whose unread records were deleted or soon will be.

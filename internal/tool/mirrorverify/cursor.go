@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/base/timing"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -218,18 +219,15 @@ func (c *cursor) fetch(ctx context.Context) error {
 
 // skipDeleted continues at the log start offset. It fails if the log was truncated at its end instead.
 func (c *cursor) skipDeleted(ctx context.Context) error {
-	listed, err := client.ListOffsets(ctx, c.side.adm.Wire, c.topic, []int32{c.partition}, client.AtEarliest, 0)
+	id := protocol.TopicPartition{Topic: c.topic, Partition: c.partition}
+	starts, err := client.ListOffsets(ctx, c.side.adm.Wire, []protocol.TopicPartition{id}, client.AtEarliest, 0)
 	if err != nil {
 		return err
 	}
-	starts, err := client.OffsetsByPartition(listed)
-	if err != nil {
-		return err
-	}
-	if starts[c.partition] <= c.next {
+	if starts[id] <= c.next {
 		return fmt.Errorf("offset %d: %w", c.next, kerr.OffsetOutOfRange)
 	}
-	c.start = starts[c.partition]
+	c.start = starts[id]
 	c.next = c.start
 	return nil
 }

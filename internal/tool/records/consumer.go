@@ -130,7 +130,7 @@ func (c *Consumer) Close() {
 
 // resolve looks up what to consume, and returns the options that make kgo do so.
 func (c *Consumer) resolve(parent context.Context) ([]kgo.Opt, error) {
-	ctx, cancel := context.WithTimeout(parent, c.opt.Timeout)
+	ctx, cancel := c.withLookupTimeout(parent)
 	defer cancel()
 	topics, err := c.opt.Topics.find(ctx, client.Wrap(c.lookup), c.opt.Partitions)
 	if err != nil {
@@ -139,34 +139,36 @@ func (c *Consumer) resolve(parent context.Context) ([]kgo.Opt, error) {
 	if c.opt.Group != nil {
 		return c.prepareMember(parent, topics)
 	}
-	offsets := map[string]map[int32]kgo.Offset{}
-	for _, t := range topics {
-		var positions []*position
-		if positions, offsets[t.name], err = c.resolveTopic(ctx, &t); err != nil {
-			return nil, err
-		}
-		for _, p := range positions {
-			c.positions[p.id()] = p
-		}
+	positions, offsets, err := c.resolveTopics(ctx, topics)
+	for _, p := range positions {
+		c.positions[p.id()] = p
 	}
-	return []kgo.Opt{kgo.ConsumePartitions(offsets)}, nil
+	return []kgo.Opt{kgo.ConsumePartitions(offsets)}, err
 }
 
-// resolveTopic returns the positions in a topic, and the same as kgo's offsets.
-func (c *Consumer) resolveTopic(ctx context.Context, t *readTopic) ([]*position, map[int32]kgo.Offset, error) {
-	if c.opt.unread != nil {
-		return c.opt.unread.resume(&t.topicRef)
+// resolveTopics returns the positions in the topics, and the same as kgo's offsets.
+func (c *Consumer) resolveTopics(ctx context.Context, topics []readTopic) ([]*position, map[string]map[int32]kgo.Offset, error) {
+	if c.opt.unread != nil { // A RangeReader has one topic.
+		positions, offsets, err := c.opt.unread.resume(&topics[0].topicRef)
+		return positions, map[string]map[int32]kgo.Offset{topics[0].name: offsets}, err
 	}
-	positions, err := c.startPositions(ctx, &t.topicRef, c.newLister(t.name, t.partitions))
-	offsets := map[int32]kgo.Offset{}
+	offsets := map[string]map[int32]kgo.Offset{}
+	for _, t := range topics {
+		offsets[t.name] = map[int32]kgo.Offset{}
+	}
+	positions, err := c.startPositions(ctx, topics)
 	for _, p := range positions {
-		offsets[p.partition] = kgo.NewOffset().At(p.offset)
+		offsets[p.topic.name][p.partition] = kgo.NewOffset().At(p.offset)
 	}
 	return positions, offsets, err
 }
 
-func (c *Consumer) newLister(topic string, partitions []int32) offsetLister {
-	return offsetLister{c.lookup, topic, partitions, isolationLevel(c.opt.Committed)}
+func (c *Consumer) withLookupTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return client.Wrap(c.lookup).WithRequestTimeout(ctx, c.opt.Timeout)
+}
+
+func (c *Consumer) newLister(partitions []protocol.TopicPartition) offsetLister {
+	return offsetLister{c.lookup, partitions, isolationLevel(c.opt.Committed)}
 }
 
 func (c *Consumer) fetchOptions() []kgo.Opt {

@@ -125,10 +125,13 @@ func PreviewConsume(ctx context.Context, adm client.Client, selector TopicSelect
 		return nil, err
 	}
 	for _, t := range found {
-		if err := client.CheckTopic(ctx, adm, t.name, kmsg.ACLOperationRead); err != nil {
-			return nil, fmt.Errorf("topic %s: %w", t.name, err)
-		}
 		topics = append(topics, t.name)
+	}
+	denials := client.CheckTopics(ctx, adm, topics, kmsg.ACLOperationRead)
+	for _, topic := range topics {
+		if err := denials[topic]; err != nil {
+			return nil, fmt.Errorf("topic %s: %w", topic, err)
+		}
 	}
 	if group == "" {
 		return topics, nil

@@ -44,7 +44,7 @@ type member struct {
 // prepareMember selects the protocol, resolves the end, and returns the options that join the group.
 func (c *Consumer) prepareMember(ctx context.Context, topics []readTopic) ([]kgo.Opt, error) {
 	m := &member{
-		GroupOptions: *c.opt.Group, topics: map[string]*topicRef{}, starting: map[protocol.TopicPartition]bool{},
+		GroupOptions: *c.opt.Group, topics: indexTopics(topics), starting: map[protocol.TopicPartition]bool{},
 		lastCommit: time.Now(), endPoll: func() {},
 	}
 	c.member = m
@@ -52,9 +52,6 @@ func (c *Consumer) prepareMember(ctx context.Context, topics []readTopic) ([]kgo
 	defer cancel()
 	if err := m.ResolveProtocol(lookupCtx, c.lookup); err != nil {
 		return nil, err
-	}
-	for _, t := range topics {
-		m.topics[t.name] = &t.topicRef
 	}
 	if c.opt.End.isBounded() {
 		err := c.retryLookup(ctx, func(ctx context.Context) error { return c.resolveRanges(ctx, topics) })
@@ -83,7 +80,7 @@ func (c *Consumer) prepareMember(ctx context.Context, topics []readTopic) ([]kgo
 func (c *Consumer) retryLookup(ctx context.Context, lookup func(context.Context) error) error {
 	began := time.Now()
 	for {
-		attempt, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+		attempt, cancel := c.withLookupTimeout(ctx)
 		err := lookup(attempt)
 		cancel()
 		switch {
@@ -97,17 +94,13 @@ func (c *Consumer) retryLookup(ctx context.Context, lookup func(context.Context)
 }
 
 func (c *Consumer) resolveRanges(ctx context.Context, topics []readTopic) error {
+	l := c.newLister(listPartitions(topics))
+	b, stops, err := c.resolveStops(ctx, l)
 	c.member.ranges = map[protocol.TopicPartition]OffsetRange{}
-	for _, t := range topics {
-		b, stops, err := c.resolveStops(ctx, c.newLister(t.name, t.partitions))
-		if err != nil {
-			return err
-		}
-		for _, id := range t.partitions {
-			c.member.ranges[protocol.TopicPartition{Topic: t.name, Partition: id}] = OffsetRange{b.starts[id], stops[id]}
-		}
+	for _, id := range l.partitions {
+		c.member.ranges[id] = OffsetRange{b.starts[id], stops[id]}
 	}
-	return nil
+	return err
 }
 
 func (c *Consumer) onAssigned(_ context.Context, _ *kgo.Client, added map[string][]int32) {
@@ -115,7 +108,7 @@ func (c *Consumer) onAssigned(_ context.Context, _ *kgo.Client, added map[string
 	defer c.mu.Unlock()
 	c.member.joined = true
 	c.member.failingSince = time.Time{}
-	for _, id := range flattenPartitions(added) {
+	for _, id := range client.FlattenPartitions(added) {
 		c.member.starting[id] = true
 	}
 	c.member.endPoll()
@@ -167,7 +160,6 @@ func (c *Consumer) findStartPositions(ctx context.Context,
 	committed map[string]map[int32]kgo.Offset,
 ) (positions []*position, unavailable, err error) {
 	for topic, offsets := range committed {
-		var ofTopic []*position
 		for id, offset := range offsets {
 			p := &position{topic: c.member.topics[topic], partition: id, end: -1}
 			p.committed = max(offset.EpochOffset().Offset, -1)
@@ -175,56 +167,49 @@ func (c *Consumer) findStartPositions(ctx context.Context,
 			if c.member.ranges != nil {
 				p.end = c.member.ranges[p.id()].To // 0 for a partition that was added after startup
 			}
-			ofTopic = append(ofTopic, p)
-		}
-		positions = append(positions, ofTopic...)
-		if c.opt.waitsIndefinitely() {
-			unavailable = errors.Join(unavailable, c.resolveAvailable(ctx, topic, ofTopic))
-			continue
-		}
-		err := c.retryLookup(ctx, func(ctx context.Context) error { return c.resolveStarts(ctx, topic, ofTopic) })
-		if err != nil {
-			return nil, nil, err
+			positions = append(positions, p)
 		}
 	}
-	return positions, unavailable, nil
+	if len(positions) == 0 {
+		return nil, nil, nil
+	}
+	if c.opt.waitsIndefinitely() {
+		return positions, c.resolveAvailable(ctx, slices.Sorted(maps.Keys(committed)), positions), nil
+	}
+	if err := c.retryLookup(ctx, func(ctx context.Context) error { return c.resolveStarts(ctx, positions) }); err != nil {
+		return nil, nil, err
+	}
+	return positions, nil, nil
 }
 
 // resolveAvailable is like resolveStarts for the partitions that have a leader. It returns why the others are unchanged.
-func (c *Consumer) resolveAvailable(ctx context.Context, topic string, positions []*position) error {
-	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+func (c *Consumer) resolveAvailable(ctx context.Context, topics []string, positions []*position) error {
+	ctx, cancel := c.withLookupTimeout(ctx)
 	defer cancel()
-	meta, err := requestTopic(ctx, c.lookup, topic, false)
+	meta, err := client.Wrap(c.lookup).Metadata(ctx, topics...)
 	if err != nil {
 		return err
-	}
-	hasLeader := make(map[int32]bool, len(meta.Partitions))
-	for _, p := range meta.Partitions {
-		hasLeader[p.Partition] = p.Leader >= 0
 	}
 	var online []*position
 	var errs []error
 	for _, p := range positions {
-		if hasLeader[p.partition] {
+		topic := meta.Topics[p.topic.name]
+		if partition, exists := topic.Partitions[p.partition]; exists && partition.Leader >= 0 {
 			online = append(online, p)
 		} else {
-			errs = append(errs, fmt.Errorf("%s: %w", p, kerr.LeaderNotAvailable))
+			errs = append(errs, fmt.Errorf("%s: %w", p, cmp.Or[error](topic.Err, kerr.LeaderNotAvailable)))
 		}
 	}
-	return errors.Join(append(errs, c.resolveStarts(ctx, topic, online))...)
+	return errors.Join(append(errs, c.resolveStarts(ctx, online))...)
 }
 
-// resolveStarts sets the offsets of positions in one topic from their committed offsets and the bounds of their logs. It
-// changes none if it fails.
-func (c *Consumer) resolveStarts(ctx context.Context, topic string, positions []*position) error {
-	if len(positions) == 0 {
-		return nil
-	}
-	var partitions []int32
+// resolveStarts sets the offsets of positions from their committed offsets and the bounds of their logs. It changes none if it fails.
+func (c *Consumer) resolveStarts(ctx context.Context, positions []*position) error {
+	var partitions []protocol.TopicPartition
 	for _, p := range positions {
-		partitions = append(partitions, p.partition)
+		partitions = append(partitions, p.id())
 	}
-	l := c.newLister(topic, partitions)
+	l := c.newLister(partitions)
 	b, err := l.bounds(ctx)
 	if err != nil {
 		return err
@@ -234,12 +219,13 @@ func (c *Consumer) resolveStarts(ctx context.Context, topic string, positions []
 		return err
 	}
 	for _, p := range positions {
-		end := b.ends[p.partition]
+		id := p.id()
+		end := b.ends[id]
 		// A group that has read uncommitted records may be past the last stable offset, and must not be reset.
-		if p.committed <= b.lastValid(p.partition) {
+		if p.committed <= b.lastValid(id) {
 			end = max(end, p.committed)
 		}
-		p.offset = startOffset(p.committed, b.starts[p.partition], end, resets[p.partition])
+		p.offset = startOffset(p.committed, b.starts[id], end, resets[id])
 	}
 	return nil
 }
@@ -259,7 +245,7 @@ func startOffset(committed, start, end, reset int64) int64 {
 // onRevoked commits the positions of partitions before their next owner starts, and forgets them.
 func (c *Consumer) onRevoked(ctx context.Context, wire *kgo.Client, revoked map[string][]int32) {
 	c.mu.Lock()
-	err := c.commit(ctx, wire, flattenPartitions(revoked))
+	err := c.commit(ctx, wire, client.FlattenPartitions(revoked))
 	if !needsRejoin(err) {
 		c.member.failure = cmp.Or(c.member.failure, err)
 	}
@@ -271,21 +257,12 @@ func (c *Consumer) onRevoked(ctx context.Context, wire *kgo.Client, revoked map[
 func (c *Consumer) onLost(_ context.Context, wire *kgo.Client, lost map[string][]int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, id := range flattenPartitions(lost) {
+	for _, id := range client.FlattenPartitions(lost) {
 		delete(c.positions, id)
 		delete(c.member.starting, id)
 	}
 	wire.ResumeFetchPartitions(lost) // A finished partition may return with an earlier position.
 	c.member.endPoll()
-}
-
-func flattenPartitions(byTopic map[string][]int32) (list []protocol.TopicPartition) {
-	for topic, ids := range byTopic {
-		for _, id := range ids {
-			list = append(list, protocol.TopicPartition{Topic: topic, Partition: id})
-		}
-	}
-	return list
 }
 
 // checkGroupProgress commits when that is due. It returns ErrStop if the whole group has reached the end: this member

@@ -53,35 +53,30 @@ func (p *position) id() protocol.TopicPartition {
 // String returns the partition's name.
 func (p *position) String() string { return p.id().String() }
 
-// offsetLister lists offsets for some partitions of one topic.
+// offsetLister lists offsets for partitions of any topics.
 type offsetLister struct {
 	wire       *kgo.Client
-	topic      string
-	partitions []int32
+	partitions []protocol.TopicPartition
 	isolation  int8
 }
 
-func (l *offsetLister) at(ctx context.Context, at int64) (map[int32]int64, error) {
-	offsets, err := client.ListOffsets(ctx, l.wire, l.topic, l.partitions, at, l.isolation)
-	if err != nil {
-		return nil, err
-	}
-	return client.OffsetsByPartition(offsets)
+func (l *offsetLister) at(ctx context.Context, at int64) (client.Offsets, error) {
+	return client.ListOffsets(ctx, l.wire, l.partitions, at, l.isolation)
 }
 
 // resolve converts p to an offset in each partition, given their start and end offsets. A time after the last record
 // resolves to the end offset.
 func (l *offsetLister) resolve(ctx context.Context, p Start,
-	starts, ends map[int32]int64,
-) (map[int32]int64, error) {
-	var found map[int32]int64
+	starts, ends client.Offsets,
+) (client.Offsets, error) {
+	var found client.Offsets
 	if !p.Absolute && p.At != client.AtLatest {
 		var err error
 		if found, err = l.at(ctx, p.At); err != nil {
 			return nil, err
 		}
 	}
-	offsets := make(map[int32]int64, len(l.partitions))
+	offsets := make(client.Offsets, len(l.partitions))
 	for _, id := range l.partitions {
 		switch {
 		case p.Absolute:
@@ -99,8 +94,8 @@ func (l *offsetLister) resolve(ctx context.Context, p Start,
 
 // resolveEnd returns the stop offset of each partition, or nil if unbounded.
 func (l *offsetLister) resolveEnd(ctx context.Context, e End,
-	starts, ends map[int32]int64,
-) (map[int32]int64, error) {
+	starts, ends client.Offsets,
+) (client.Offsets, error) {
 	switch {
 	case e.Until == nil && e.Now:
 		return ends, nil
@@ -116,12 +111,13 @@ func (l *offsetLister) resolveEnd(ctx context.Context, e End,
 	return stops, err
 }
 
-// startPositions resolves the consumer's start and end to a position for each partition of a topic.
-func (c *Consumer) startPositions(ctx context.Context, topic *topicRef, l offsetLister) ([]*position, error) {
+// startPositions resolves the consumer's start and end to a position for each partition of the topics.
+func (c *Consumer) startPositions(ctx context.Context, topics []readTopic) ([]*position, error) {
+	l := c.newLister(listPartitions(topics))
 	start := c.opt.Start
 	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
 	var b logBounds
-	var stops map[int32]int64
+	var stops client.Offsets
 	if start != (Start{At: client.AtEarliest}) || c.opt.End.isBounded() {
 		var err error
 		if b, stops, err = c.resolveStops(ctx, l); err != nil {
@@ -132,9 +128,10 @@ func (c *Consumer) startPositions(ctx context.Context, topic *topicRef, l offset
 	if err != nil {
 		return nil, err
 	}
+	byName := indexTopics(topics)
 	positions := make([]*position, len(l.partitions))
 	for i, id := range l.partitions {
-		p := &position{topic: topic, partition: id, offset: from[id], end: -1}
+		p := &position{topic: byName[id.Topic], partition: id.Partition, offset: from[id], end: -1}
 		if start.Absolute && (start.At < b.starts[id] || start.At > b.lastValid(id)) {
 			return nil, fmt.Errorf("%s holds offsets %d to %d, not %d: %w",
 				p, b.starts[id], b.lastValid(id), start.At, kerr.OffsetOutOfRange)
@@ -156,22 +153,25 @@ type Selected struct {
 
 // SelectRanges resolves the start and the end of options that name one topic. It fails like OpenConsumer.
 func SelectRanges(ctx context.Context, adm client.Client, o ConsumeOptions) (Selected, error) {
-	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	ctx, cancel := adm.WithRequestTimeout(ctx, o.Timeout)
 	defer cancel()
 	topics, err := o.Topics.find(ctx, adm, o.Partitions)
 	if err != nil {
 		return Selected{}, err
 	}
 	c := &Consumer{opt: o, lookup: adm.Wire}
-	lister := c.newLister(topics[0].name, topics[0].partitions)
-	positions, err := c.startPositions(ctx, &topics[0].topicRef, lister)
+	positions, err := c.startPositions(ctx, topics[:1])
 	if err != nil {
 		return Selected{}, err
 	}
-	selected := Selected{Ranges: map[int32]OffsetRange{}, OpenTransactions: c.openTransactions}
+	selected := Selected{Ranges: map[int32]OffsetRange{}, LogStarts: map[int32]int64{}, OpenTransactions: c.openTransactions}
 	for _, p := range positions {
 		selected.Ranges[p.partition] = OffsetRange{p.offset, p.end}
 	}
-	selected.LogStarts, err = lister.at(ctx, client.AtEarliest)
+	lister := c.newLister(listPartitions(topics[:1]))
+	starts, err := lister.at(ctx, client.AtEarliest)
+	for id, start := range starts {
+		selected.LogStarts[id.Partition] = start
+	}
 	return selected, err
 }

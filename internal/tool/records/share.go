@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// shareFetchRecords is the most records that one fetch acquires, as with the Java consumer's max.poll.records.
-const shareFetchRecords = 500
+const (
+	// shareFetchRecords is how many records one fetch asks for, as with the Java consumer's max.poll.records. The broker adds the
+	// rest of the last batch, unless there is a count.
+	shareFetchRecords = 500
+	// shareSettleInterval is how often a slow sink's records are accepted, and the locks of the remaining ones renewed. By default, a
+	// lock lasts at least 15 seconds.
+	shareSettleInterval = 2 * time.Second
+)
 
 // ShareOptions configures ConsumeShared.
 type ShareOptions struct {
@@ -40,21 +47,24 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 	if err != nil {
 		return err
 	}
-	limit := int64(shareFetchRecords)
-	if o.Count > 0 {
-		limit = min(limit, o.Count)
-	}
 	var ackErr atomic.Pointer[error]
-	wire, err := connect(ctx, kgo.ShareGroup(o.Group), kgo.ConsumeTopics(slices.Sorted(maps.Keys(topics))...),
+	opts := []kgo.Opt{
+		kgo.ShareGroup(o.Group), kgo.ConsumeTopics(slices.Sorted(maps.Keys(topics))...),
 		kgo.FetchMaxWait(max(o.MaxWait, minFetchWait)), kgo.BrokerMaxReadBytes(maxResponseBytes),
-		kgo.ShareMaxRecords(int32(limit)), kgo.ShareMaxRecordsStrict(),
+		kgo.ShareMaxRecords(shareFetchRecords),
+		kgo.MaxConcurrentFetches(0), // Records that were fetched ahead would be locked while the sink is busy.
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			for _, r := range results {
 				if r.Err != nil {
 					ackErr.Store(&r.Err)
 				}
 			}
-		}))
+		}),
+	}
+	if o.Count > 0 { // The strict mode downloads a large batch again for each fetch.
+		opts = append(opts, kgo.ShareMaxRecords(int32(min(o.Count, shareFetchRecords))), kgo.ShareMaxRecordsStrict())
+	}
+	wire, err := connect(ctx, opts...)
 	if err != nil {
 		return err
 	}
@@ -68,7 +78,7 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 		return timestamps.convert(topics[from.Topic], from, to)
 	}
 	for err == nil && ctx.Err() == nil {
-		err = deliverAcquired(wire.PollFetches(ctx), convert, sink)
+		err = deliverAcquired(ctx, wire.PollFetches(ctx), convert, sink)
 		wire.MarkAcks(kgo.AckRelease) // those that were not accepted
 		flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Timeout)
 		if flushErr := wire.FlushAcks(flushCtx); flushErr != nil {
@@ -103,32 +113,28 @@ func prepareSharing(ctx context.Context, connect Connect, o ShareOptions) (map[s
 	if found, _, _ := client.LookupGroups(ctx, client.Wrap(wire), []string{o.Group}); len(found) > 0 && found[0].Type != client.GroupShare {
 		return nil, fmt.Errorf("group %s is a %s group, not a share group: choose another name, or delete that group", o.Group, found[0].Type)
 	}
-	byName := make(map[string]*topicRef)
-	for _, t := range topics {
-		byName[t.name] = &t.topicRef
-	}
-	return byName, nil
+	return indexTopics(topics), nil
 }
 
-// deliverAcquired writes records to sink, and accepts them once they are flushed.
-func deliverAcquired(fetches kgo.Fetches, convert func(*kgo.Record, *Record) error, sink Sink) (err error) {
-	acquired := fetches.Records()
-	var record Record
-	written := 0
-	for ; written < len(acquired) && err == nil; written++ {
-		if err := convert(acquired[written], &record); err != nil {
+// deliverAcquired writes records to sink until ctx is canceled, and accepts them once they are flushed.
+func deliverAcquired(ctx context.Context, fetches kgo.Fetches, convert func(*kgo.Record, *Record) error, sink Sink) (err error) {
+	for remaining := fetches.Records(); len(remaining) > 0 && err == nil; {
+		var written int
+		written, err = writeAcquired(remaining, convert, sink)
+		if err != nil && !errors.Is(err, ErrStop) {
 			return err
 		}
-		err = sink.Write(&record)
-	}
-	if err != nil && !errors.Is(err, ErrStop) {
-		return err
-	}
-	if err := sink.Flush(); err != nil {
-		return err
-	}
-	for _, r := range acquired[:written] {
-		r.Ack(kgo.AckAccept)
+		if err := sink.Flush(); err != nil {
+			return err
+		}
+		for _, r := range remaining[:written] {
+			r.Ack(kgo.AckAccept)
+		}
+		remaining = remaining[written:]
+		err = cmp.Or(err, ctx.Err())
+		for i := 0; err == nil && i < len(remaining); i++ {
+			remaining[i].Ack(kgo.AckRenew)
+		}
 	}
 	for _, e := range fetches.Errors() {
 		if err == nil && !kerr.IsRetriable(e.Err) {
@@ -136,4 +142,17 @@ func deliverAcquired(fetches kgo.Fetches, convert func(*kgo.Record, *Record) err
 		}
 	}
 	return err
+}
+
+// writeAcquired writes records to sink for at most shareSettleInterval, and returns how many it has written.
+func writeAcquired(acquired []*kgo.Record, convert func(*kgo.Record, *Record) error, sink Sink) (written int, err error) {
+	var record Record
+	began := time.Now()
+	for ; written < len(acquired) && err == nil && time.Since(began) < shareSettleInterval; written++ {
+		if err := convert(acquired[written], &record); err != nil {
+			return written, err
+		}
+		err = sink.Write(&record)
+	}
+	return written, err
 }

@@ -25,19 +25,19 @@ type OpenTransaction struct {
 
 // logBounds holds offsets by partition.
 type logBounds struct {
-	starts map[int32]int64
+	starts client.Offsets
 	// ends is where reading stops: the last stable offsets for read_committed, and otherwise the high watermarks.
-	ends map[int32]int64
+	ends client.Offsets
 	// watermarks holds the high watermarks from just before ends was listed.
-	watermarks map[int32]int64
+	watermarks client.Offsets
 }
 
 // lastValid returns the highest offset of a partition at which a consumer can start.
-func (b logBounds) lastValid(partition int32) int64 {
+func (b logBounds) lastValid(partition protocol.TopicPartition) int64 {
 	return max(b.ends[partition], b.watermarks[partition])
 }
 
-func (b logBounds) hasOpenTransaction(partition int32) bool {
+func (b logBounds) hasOpenTransaction(partition protocol.TopicPartition) bool {
 	return b.ends[partition] < b.watermarks[partition]
 }
 
@@ -58,13 +58,13 @@ func (l *offsetLister) bounds(ctx context.Context) (b logBounds, err error) {
 	return b, err
 }
 
-// resolveStops returns the bounds of a topic's partitions and, if the consumer has an end, their stop offsets. It notes the
+// resolveStops returns the bounds of partitions and, if the consumer has an end, their stop offsets. It notes the
 // open transactions that precede a stop offset and do not end within maxSettleTime.
-func (c *Consumer) resolveStops(ctx context.Context, l offsetLister) (b logBounds, stops map[int32]int64, err error) {
+func (c *Consumer) resolveStops(ctx context.Context, l offsetLister) (b logBounds, stops client.Offsets, err error) {
 	if b, err = l.bounds(ctx); err != nil || !c.opt.End.isBounded() {
 		return b, nil, err
 	}
-	if c.settleBy.IsZero() { // All topics share one wait.
+	if c.settleBy.IsZero() { // A repeated lookup does not wait again.
 		c.settleBy = time.Now().Add(min(maxSettleTime, c.opt.Timeout/4))
 	}
 	for {
@@ -74,8 +74,7 @@ func (c *Consumer) resolveStops(ctx context.Context, l offsetLister) (b logBound
 		var open []OpenTransaction
 		for _, id := range l.partitions {
 			if b.hasOpenTransaction(id) && stops[id] >= b.ends[id] {
-				partition := protocol.TopicPartition{Topic: l.topic, Partition: id}
-				open = append(open, OpenTransaction{partition, OffsetRange{b.ends[id], b.watermarks[id]}})
+				open = append(open, OpenTransaction{id, OffsetRange{b.ends[id], b.watermarks[id]}})
 			}
 		}
 		if len(open) == 0 || time.Now().After(c.settleBy) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -33,15 +34,26 @@ func (c *TopicSelector) find(ctx context.Context, adm client.Client, only []int3
 	if only != nil && len(names) > 1 {
 		return nil, errors.New("--partition requires a single topic")
 	}
-	topics := make([]readTopic, len(names))
+	scopes := make([]client.TopicScope, len(names))
 	for i, name := range names {
-		id, partitions, err := client.LookupTopic(ctx, adm, name, only)
-		if err != nil {
-			return nil, err
-		}
-		topics[i] = readTopic{topicRef{name, id}, partitions}
+		scopes[i] = client.TopicScope{Topic: name, Partitions: only}
 	}
-	return topics, nil
+	found, err := client.LookupTopics(ctx, adm, scopes)
+	topics := make([]readTopic, len(found))
+	for i, t := range found {
+		topics[i] = readTopic{topicRef{t.Name, t.ID}, t.Partitions}
+	}
+	return topics, err
+}
+
+// listPartitions returns the partitions to read from all topics, in their order.
+func listPartitions(topics []readTopic) (ids []protocol.TopicPartition) {
+	for _, t := range topics {
+		for _, p := range t.partitions {
+			ids = append(ids, protocol.TopicPartition{Topic: t.name, Partition: p})
+		}
+	}
+	return ids
 }
 
 // match returns the explicit names, followed by the sorted names that match a pattern.
@@ -65,4 +77,12 @@ func (c *TopicSelector) match(ctx context.Context, adm client.Client) ([]string,
 		return nil, fmt.Errorf("no topic matches: %w", kerr.UnknownTopicOrPartition)
 	}
 	return names, nil
+}
+
+func indexTopics(topics []readTopic) map[string]*topicRef {
+	byName := make(map[string]*topicRef, len(topics))
+	for i := range topics {
+		byName[topics[i].name] = &topics[i].topicRef
+	}
+	return byName
 }

@@ -112,6 +112,14 @@ func (d Definition) Format() string {
 	return text + "\n"
 }
 
+// Compact reverses Format: it returns the schema's text without the white space that JSON allows.
+func (d Definition) Compact() string {
+	if compact, err := CompactJSON([]byte(d.Text)); d.Type != "protobuf" && err == nil {
+		return string(compact)
+	}
+	return strings.TrimSpace(d.Text)
+}
+
 // measureIndentation estimates the bytes that indenting adds to JSON, which are quadratic in its depth.
 func measureIndentation(text string) (size int) {
 	depth := 0
