@@ -75,6 +75,7 @@ func startCluster(tb testing.TB, local localcluster.Options, opts []Option) *Clu
 	c.api = control.New(control.Options{Cluster: c.local, Faults: local.Faults, Presence: local.Presence, Logger: logger})
 	c.Start()
 	tb.Cleanup(c.Stop)
+	tb.Cleanup(c.api.Close)
 	c.SetBaseline()
 	return c
 }

@@ -77,16 +77,42 @@ func Timestamp(t time.Time) RecordOption { return func(o *recordOptions) { o.Tim
 // the broker rejects the record, or after 30 seconds.
 func (c *Cluster) Produce(topic string, value any, opts ...RecordOption) Record {
 	c.tb.Helper()
+	var stored control.Record
+	withWaitTimeout(c.tb, func(ctx context.Context) (err error) {
+		stored, err = c.api.Produce(ctx, NewRecord(topic, value, opts...).fields)
+		return err
+	})
+	return newRecord(stored)
+}
+
+// A PendingRecord is an input of ProduceAll.
+type PendingRecord struct{ fields control.NewRecord }
+
+// NewRecord returns the record that Produce would store for the same arguments.
+func NewRecord(topic string, value any, opts ...RecordOption) PendingRecord {
 	o := recordOptions{control.NewRecord{Topic: topic, Value: value}}
 	for _, opt := range opts {
 		opt(&o)
 	}
-	var stored control.Record
-	withWaitTimeout(c.tb, func(ctx context.Context) (err error) {
-		stored, err = c.api.Produce(ctx, o.NewRecord)
+	return PendingRecord{o.NewRecord}
+}
+
+// ProduceAll is like Produce for several records, and much faster than a call for each. It returns the stored records in the same
+// order. If one does not match its schema, none is stored.
+func (c *Cluster) ProduceAll(records ...PendingRecord) (stored []Record) {
+	c.tb.Helper()
+	in := make([]control.NewRecord, len(records))
+	for i, r := range records {
+		in[i] = r.fields
+	}
+	withWaitTimeout(c.tb, func(ctx context.Context) error {
+		produced, err := c.api.ProduceAll(ctx, in)
+		for _, r := range produced {
+			stored = append(stored, newRecord(r))
+		}
 		return err
 	})
-	return newRecord(stored)
+	return stored
 }
 
 // Records returns the committed records that a topic has now. The records of a partition are in the order of their offsets, and the
@@ -115,6 +141,12 @@ func (c *Cluster) WaitForRecords(topic string, count int) (records []Record) {
 func (b *Broker) Produce(topic string, value any, opts ...RecordOption) Record {
 	b.tb.Helper()
 	return b.cluster.Produce(topic, value, opts...)
+}
+
+// ProduceAll is Cluster.ProduceAll for the broker's cluster.
+func (b *Broker) ProduceAll(records ...PendingRecord) []Record {
+	b.tb.Helper()
+	return b.cluster.ProduceAll(records...)
 }
 
 // Records is Cluster.Records for the broker's cluster.

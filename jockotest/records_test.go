@@ -32,6 +32,10 @@ func TestProduceAndReadWithoutAClient(t *testing.T) {
 
 		broker.DeleteTopic("orders")
 		broker.CreateTopic("orders", 1)
+		stored := broker.ProduceAll(jockotest.NewRecord("orders", "tea", jockotest.Key("alice")), jockotest.NewRecord("orders", "cake"))
+		if got := broker.Records("orders"); len(got) != 2 || got[0].Key != "alice" || got[1].Value != "cake" || !reflect.DeepEqual(got, stored) {
+			t.Errorf("stored %+v and read %+v", stored, got)
+		}
 	})
 }
 

@@ -60,15 +60,20 @@ type API struct {
 	// changeMu serializes /apply, SetBaseline and Reset, which tests that share a cluster may call at once. It guards baseline.
 	changeMu sync.Mutex
 	baseline baseline
+
+	producer, reader keptClient
+	schemas          keptSchemas
 }
 
 // New returns the API of a cluster.
 func New(o Options) *API {
 	a := &API{opt: o, mux: http.NewServeMux(), baseline: baseline{image: metadata.Empty()}}
+	a.producer.opts = listProducerOptions()
 	for pattern, call := range map[string]func(*http.Request) (any, error){
 		"POST /apply":                 a.apply,
 		"POST /delete-topic":          withBody(a.serveDeleteTopic),
 		"POST /produce":               withBody(a.serveProduce),
+		"POST /produce-all":           withBody(a.serveProduceAll),
 		"POST /records":               withBody(a.serveRecords),
 		"POST /baseline":              withBody(func(r *http.Request, _ wait) (any, error) { return empty{}, a.SetBaseline(r.Context()) }),
 		"POST /reset":                 withBody(func(r *http.Request, _ wait) (any, error) { return empty{}, a.Reset(r.Context()) }),
@@ -101,6 +106,12 @@ func New(o Options) *API {
 		respondWithError(w, http.StatusNotFound, fmt.Sprintf("the control API has no call %s %s", r.Method, r.URL.Path))
 	})
 	return a
+}
+
+// Close closes the clients that calls have kept. Later calls still work, each with a new client.
+func (a *API) Close() {
+	a.producer.close()
+	a.reader.close()
 }
 
 // StartCluster starts the brokers, waits until they know each other, and sets the baseline. It fails like localcluster.Cluster.Start.
@@ -178,7 +189,7 @@ func decode(r io.Reader, body any) error {
 	err = decoder.Decode(body)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
-		if strings.HasPrefix(wrong.Field, "headers.") {
+		if strings.Contains(wrong.Field, "headers.") {
 			field = "the " + field + " of a header"
 		}
 		kind := wrong.Type.Kind().String()
@@ -227,15 +238,15 @@ func (a *API) poll(ctx context.Context, check func(context.Context) error) error
 	}
 }
 
-// pollBrokers is like poll for a check that sends requests. Each attempt has a new client, which has cached no leader.
+// pollBrokers is like poll for a check that sends requests. Its client has cached no outdated leader.
 func (a *API) pollBrokers(ctx context.Context, check func(context.Context, client.Client) error) error {
 	return a.poll(ctx, func(ctx context.Context) error {
-		adm, err := a.connect(ctx)
-		if err != nil {
-			return err
-		}
-		defer adm.Close()
-		return check(ctx, adm)
+		var unmet error
+		err := a.withClient(ctx, &a.reader, func(adm client.Client) bool {
+			unmet = check(ctx, adm)
+			return ctx.Err() == nil
+		})
+		return cmp.Or(err, unmet)
 	})
 }
 

@@ -63,6 +63,7 @@ func start(t *testing.T, nodes int, overrides ...string) *fixture {
 	f.api = control.New(control.Options{
 		Cluster: f.cluster, Faults: o.Faults, Presence: o.Presence, Token: "token", Logger: slog.New(slog.DiscardHandler),
 	})
+	t.Cleanup(f.api.Close)
 	f.must(f.api.StartCluster(t.Context()))
 	return f
 }

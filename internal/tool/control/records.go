@@ -1,37 +1,20 @@
 package control
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/cluster/metadata"
-	"github.com/travisjeffery/jocko/internal/registry"
 	"github.com/travisjeffery/jocko/internal/tool/client"
-	"github.com/travisjeffery/jocko/internal/tool/schemaregistry"
 )
-
-// A NewRecord is the input of Produce.
-type NewRecord struct {
-	Topic string
-	// Key and Value are null if they are nil, and a []byte is stored unchanged. Anything else is encoded with the latest schema of the
-	// subject TOPIC-key or TOPIC-value. If that subject does not exist, a string is stored as text, and other types as JSON.
-	Key, Value any
-	Headers    []kgo.RecordHeader
-	Partition  *int32    // nil selects the partition that the Java client would choose for the key, or 0 for a null key
-	Timestamp  time.Time // the zero value stands for the current time
-}
 
 // A Record is a record of a topic.
 type Record struct {
@@ -56,159 +39,6 @@ func newData(stored []byte) Data {
 		return Data{Bytes: stored}
 	}
 	return Data{Bytes: stored, Text: new(string(stored))}
-}
-
-// Produce stores a record with acks=all, and returns the stored record. Like any producer, it creates a missing topic if
-// auto.create.topics.enable is true. It fails if the key or the value does not match its schema, if the broker rejects the record,
-// or when ctx ends.
-func (a *API) Produce(ctx context.Context, in NewRecord) (Record, error) {
-	if in.Topic == "" {
-		return Record{}, errors.New("topic is missing")
-	}
-	if err := metadata.CheckTopicName(in.Topic); err != nil {
-		return Record{}, err
-	}
-	if in.Partition != nil && a.hasTopic(in.Topic) {
-		if _, err := a.lookupPartition(leaderWait{Topic: in.Topic, Partition: *in.Partition}); err != nil {
-			return Record{}, err
-		}
-	}
-	adm, err := a.connect(ctx, kgo.AllowAutoTopicCreation(), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.ProducerBatchMaxBytes(maxProducedBytes), kgo.RecordPartitioner(newPartitioner(in.Partition)))
-	if err != nil {
-		return Record{}, err
-	}
-	defer adm.Close()
-	r := &kgo.Record{Topic: in.Topic, Headers: in.Headers, Timestamp: in.Timestamp}
-	if r.Key, err = a.encode(ctx, adm, in.Topic+"-key", in.Key); err != nil {
-		return Record{}, fmt.Errorf("cannot encode the key: %w", err)
-	}
-	if r.Value, err = a.encode(ctx, adm, in.Topic+"-value", in.Value); err != nil {
-		return Record{}, fmt.Errorf("cannot encode the value: %w", err)
-	}
-	// An idempotent producer keeps retrying a request that it has sent, even after its context has ended.
-	defer context.AfterFunc(ctx, adm.Close)()
-	if err := adm.Wire.ProduceSync(ctx, r).FirstErr(); err != nil {
-		return Record{}, a.explainProduceFailure(ctx, r, err)
-	}
-	produced, err := a.decodeRecords(ctx, []*kgo.Record{r})
-	if err != nil {
-		return Record{}, err
-	}
-	return produced[0], nil
-}
-
-// maxProducedBytes is far above the default of max.message.bytes, so that the topic's limit applies instead of the client's.
-const maxProducedBytes = 64 << 20
-
-func newPartitioner(requested *int32) kgo.Partitioner {
-	return kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
-		byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
-		return func(r *kgo.Record, partitions int) int {
-			switch {
-			case requested != nil:
-				return int(*requested)
-			case r.Key != nil:
-				return byKey.Partition(r, partitions)
-			}
-			return 0 // unlike a random partition, a fixed one keeps the order of a test's records
-		}
-	})
-}
-
-func (a *API) explainProduceFailure(ctx context.Context, r *kgo.Record, err error) error {
-	if errors.Is(err, kerr.UnknownTopicOrPartition) && !a.hasTopic(r.Topic) {
-		return fmt.Errorf("topic %q does not exist, and the broker has not created it automatically", r.Topic)
-	}
-	if errors.Is(err, kerr.InvalidRecord) && r.Key == nil {
-		return fmt.Errorf("producing to %s: the broker has rejected a record without a key, as it does if the topic is compacted: %w", r.Topic, err)
-	}
-	if ctx.Err() == nil {
-		return fmt.Errorf("producing to %s: %w", r.Topic, err)
-	}
-	return fmt.Errorf("producing to %s: %v: the partition needs an available leader and min.insync.replicas replicas in sync",
-		r.Topic, context.Cause(ctx))
-}
-
-// encode converts a key or a value as NewRecord describes.
-func (a *API) encode(ctx context.Context, adm client.Client, subject string, data any) ([]byte, error) {
-	if stored, isBytes := data.([]byte); isBytes || data == nil {
-		return stored, nil
-	}
-	asJSON, err := marshalJSON(data)
-	if err != nil {
-		return nil, err
-	}
-	encoders, err := a.findEncoders(ctx, adm, subject)
-	text, isText := data.(string)
-	switch {
-	case err != nil:
-		return nil, err
-	case encoders == nil && isText:
-		return append([]byte{}, text...), nil
-	case encoders == nil:
-		if a.hasTopic(registry.Topic) { // the test uses schemas, so plain JSON may be a surprise
-			a.opt.Logger.Info("data is stored as plain JSON, because its subject does not exist", "subject", subject)
-		}
-		return asJSON, nil
-	}
-	encoded, err := encodeWithFirstMatch(encoders, asJSON)
-	if err != nil && isText && json.Valid([]byte(text)) { // the schema is not that of a string, so the string holds the JSON to encode
-		encoded, err = encodeWithFirstMatch(encoders, []byte(text))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the data does not match the latest schema of the subject %s: "+
-			"%w. To store the data without a schema, pass it as bytes", subject, err)
-	}
-	return encoded, nil
-}
-
-func encodeWithFirstMatch(encoders []*schemaregistry.Encoder, text []byte) ([]byte, error) {
-	var reasons []string
-	for _, encoder := range encoders {
-		encoded, err := encoder.Encode(text)
-		if err == nil {
-			return encoded, nil
-		}
-		reasons = append(reasons, err.Error())
-	}
-	return nil, errors.New(strings.Join(reasons, "; "))
-}
-
-// marshalJSON is like json.Marshal, but leaves the characters <, > and & unescaped.
-func marshalJSON(value any) ([]byte, error) {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(value)
-	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
-}
-
-// findEncoders returns an encoder for a subject's latest schema or, for Protobuf, one for each of its top-level messages. It returns
-// nil if the subject does not exist.
-func (a *API) findEncoders(ctx context.Context, adm client.Client, subject string) ([]*schemaregistry.Encoder, error) {
-	if !a.hasTopic(registry.Topic) {
-		return nil, nil
-	}
-	schemas := schemaregistry.ForCluster(adm)
-	if exists, err := schemas.HasSubject(ctx, subject); !exists || err != nil {
-		return nil, err
-	}
-	selector := schemaregistry.Selector{Subject: subject, Version: schemaregistry.Latest}
-	first, err := schemas.NewEncoder(ctx, selector)
-	if err != nil {
-		return nil, err
-	}
-	encoders := []*schemaregistry.Encoder{first}
-	for i := 1; i < len(first.Messages); i++ {
-		selector.Message = first.Messages[i]
-		next, err := schemas.NewEncoder(ctx, selector)
-		if err != nil {
-			return nil, err
-		}
-		encoders = append(encoders, next)
-	}
-	return encoders, nil
 }
 
 // Records waits until a topic has at least count committed records, and returns all of them. The records of a partition are in the
@@ -376,52 +206,31 @@ func fetchCommitted(ctx context.Context, adm client.Client, t *metadata.Topic, p
 		return kgo.FetchPartition{}, offset, err
 	}
 	options := kgo.ProcessFetchPartitionOpts{Topic: t.Name, Partition: partition, Offset: offset, IsolationLevel: kgo.ReadCommitted()}
-	fetched, next := kgo.ProcessFetchPartition(options, results[0].FetchResponseTopicPartition, decompressor{}, nil)
+	var d decompressor
+	defer d.close()
+	fetched, next := kgo.ProcessFetchPartition(options, results[0].FetchResponseTopicPartition, &d, nil)
 	return fetched, next, fetched.Err
 }
 
-// decompressor avoids franz-go's decoder for zstd. That decoder is closed by a finalizer, which crashes a test in virtual time.
-type decompressor struct{}
+// A decompressor avoids franz-go's decoder for zstd. That decoder is closed by a finalizer, which crashes a test in virtual time.
+type decompressor struct {
+	zstd *zstd.Decoder // nil until a batch needs it
+}
 
-func (decompressor) Decompress(compressed []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+func (d *decompressor) Decompress(compressed []byte, codec kgo.CompressionCodecType) (_ []byte, err error) {
 	if codec != kgo.CodecZstd {
 		return kgo.DefaultDecompressor().Decompress(compressed, codec)
 	}
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1))
-	if err != nil {
-		return nil, err
-	}
-	defer decoder.Close()
-	return decoder.DecodeAll(compressed, nil)
-}
-
-// decodeRecords fails only if the registry is unavailable. Data that does not match its schema stays undecoded, because tests
-// produce such data on purpose.
-func (a *API) decodeRecords(ctx context.Context, stored []*kgo.Record) ([]Record, error) {
-	decoder := schemaregistry.NewDecoder(schemaregistry.ForConnector(func(ctx context.Context) (client.Client, func(), error) {
-		adm, err := a.connect(ctx)
-		return adm, func() { adm.Close() }, err
-	}))
-	hasSchemas := a.hasTopic(registry.Topic)
-	records := make([]Record, len(stored))
-	for i, r := range stored {
-		records[i] = Record{r.Topic, r.Partition, r.Offset, r.Timestamp, newData(r.Key), newData(r.Value), r.Headers}
-		for _, data := range []*Data{&records[i].Key, &records[i].Value} {
-			if !hasSchemas || !schemaregistry.HasHeader(data.Bytes) {
-				continue
-			}
-			decoded, err := decoder.Decode(ctx, data.Bytes)
-			switch {
-			case err == nil:
-				data.Text, data.SchemaID = new(string(decoded.JSON)), decoded.SchemaID
-			case errors.Is(err, schemaregistry.ErrNotEncoded):
-			case errors.Is(err, schemaregistry.ErrUnavailable) || ctx.Err() != nil:
-				return nil, fmt.Errorf("decoding %s at offset %d: %w", client.PartitionName(r.Topic, r.Partition), r.Offset, err)
-			default:
-				a.opt.Logger.Info("record does not match its schema, so it is returned undecoded",
-					"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "error", err)
-			}
+	if d.zstd == nil {
+		if d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1)); err != nil {
+			return nil, err
 		}
 	}
-	return records, nil
+	return d.zstd.DecodeAll(compressed, nil)
+}
+
+func (d *decompressor) close() {
+	if d.zstd != nil {
+		d.zstd.Close()
+	}
 }

@@ -15,6 +15,15 @@ import (
 
 type produceRequest struct {
 	wait
+	newRecordJSON
+}
+
+type produceAllRequest struct {
+	wait
+	Records []newRecordJSON `json:"records"`
+}
+
+type newRecordJSON struct {
 	Topic       string          `json:"topic"`
 	Key         json.RawMessage `json:"key"`
 	KeyBase64   *string         `json:"key_base64"`
@@ -45,29 +54,48 @@ type recordJSON struct {
 	Headers       []headerJSON `json:"headers"`
 }
 
-func (a *API) serveProduce(r *http.Request, body produceRequest) (_ any, err error) {
-	in := NewRecord{Topic: body.Topic, Partition: body.Partition}
-	if in.Key, err = parseData("key", body.Key, body.KeyBase64); err != nil {
+func (a *API) serveProduce(r *http.Request, body produceRequest) (any, error) {
+	in, err := body.parse()
+	if err != nil {
 		return nil, err
 	}
+	record, err := a.Produce(r.Context(), in)
+	return formatRecord(record), err
+}
+
+func (a *API) serveProduceAll(r *http.Request, body produceAllRequest) (_ any, err error) {
+	in := make([]NewRecord, len(body.Records))
+	for i := range in {
+		if in[i], err = body.Records[i].parse(); err != nil {
+			return nil, fmt.Errorf("record %d: %w", i, err)
+		}
+	}
+	records, err := a.ProduceAll(r.Context(), in)
+	return formatRecords(records), err
+}
+
+func (body *newRecordJSON) parse() (in NewRecord, err error) {
+	in = NewRecord{Topic: body.Topic, Partition: body.Partition}
+	if in.Key, err = parseData("key", body.Key, body.KeyBase64); err != nil {
+		return in, err
+	}
 	if in.Value, err = parseData("value", body.Value, body.ValueBase64); err != nil {
-		return nil, err
+		return in, err
 	}
 	for _, h := range body.Headers {
 		header, err := h.parse()
 		if err != nil {
-			return nil, fmt.Errorf("header %s: %w", h.Key, err)
+			return in, fmt.Errorf("header %s: %w", h.Key, err)
 		}
 		in.Headers = append(in.Headers, header)
 	}
 	if body.Timestamp != nil {
 		if *body.Timestamp < 0 {
-			return nil, fmt.Errorf("timestamp %d is negative", *body.Timestamp)
+			return in, fmt.Errorf("timestamp %d is negative", *body.Timestamp)
 		}
 		in.Timestamp = time.UnixMilli(*body.Timestamp)
 	}
-	record, err := a.Produce(r.Context(), in)
-	return formatRecord(record), err
+	return in, nil
 }
 
 // parseData converts the fields NAME and NAME_base64 to a key or a value of NewRecord.
@@ -116,11 +144,15 @@ type recordsRequest struct {
 
 func (a *API) serveRecords(r *http.Request, body recordsRequest) (any, error) {
 	records, err := a.Records(r.Context(), body.Topic, body.Count)
+	return formatRecords(records), err
+}
+
+func formatRecords(records []Record) map[string]any {
 	formatted := make([]recordJSON, len(records))
 	for i, record := range records {
 		formatted[i] = formatRecord(record)
 	}
-	return map[string]any{"records": formatted}, err
+	return map[string]any{"records": formatted}
 }
 
 func formatRecord(r Record) recordJSON {

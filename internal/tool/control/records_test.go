@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -52,6 +53,56 @@ func TestProduceAndRecords(t *testing.T) {
 			/brokers/2/kill
 			/produce {"topic": "t", "timeout_ms": 5000} => !timed out after 5s: the partition needs an available leader
 			/records {"topic": "t", "timeout_ms": 5000} => !broker 1 is stopped, and broker 2 is stopped`)
+	})
+}
+
+func TestProduceAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1)
+		f.run(`
+			/apply {"topics": [{"name": "t", "partitions": 2}], "schemas": [{"subject": "t-value", "type": "avro", "schema": ` + orderSchema + `}]}
+			/produce-all {"records": []} => {"records":[]}
+			/produce-all {"records": [{"topic": "t", "value": {"id": 1}}, {"topic": "t", "value": {"id": "x"}}]} => !record 1: cannot encode the value
+			/produce-all {"records": [{"topic": "t", "value": {"id": 1}}, {"topic": "t", "timestamp": -1}]} => !record 1: timestamp -1 is negative
+			/produce-all {"records": [{"topic": "t", "value": {"id": 1}}, {"topic": "t", "partition": 2}]} => !record 1: topic
+			/records {"topic": "t"} => {"records":[]}
+			/produce-all {"records": [{"topic": "t", "partition": 1}, {"topic": "u"}, {"topic": "t", "value": {"id": 2}}]} => {"records":[{"topic":"t","partition":1
+			/records {"topic": "t"} => "value":"{"id":2}"
+			/records {"topic": "u"} => "offset":0`)
+	})
+}
+
+// A call reuses the client and the schemas of the previous one, and must still see each change between them.
+func TestProduceFollowsChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 3)
+		withNote := strings.Replace(orderSchema, `}]}`, `}, {"name": "note", "type": "string", "default": "none"}]}`, 1)
+		f.run(`
+			/apply {"topics": [{"name": "t", "partitions": 1}], "schemas": [{"subject": "other", "type": "avro", "schema": "\"long\""}]}
+			/produce {"topic": "t", "value": {"id": 1}} => "value_base64":"eyJpZCI6MX0=","headers"
+			/apply {"schemas": [{"subject": "t-value", "type": "avro", "schema": ` + orderSchema + `}]}
+			/produce {"topic": "t", "value": {"id": 1}} => "value_schema_id":2
+			/apply {"schemas": [{"subject": "t-value", "type": "avro", "schema": ` + withNote + `}]}
+			/produce {"topic": "t", "value": {"id": 1}} => "value_schema_id":3
+			/delete-topic {"topic": "t"}
+			/apply topics: [{name: t, partitions: 2, replicas: 3}]
+			/produce {"topic": "t", "partition": 1} => "partition":1,"offset":0
+			/move-leader {"topic": "t", "partition": 1}
+			/produce {"topic": "t", "partition": 1} => "partition":1,"offset":1`)
+
+		// Each new client would be another producer.
+		f.run(strings.Repeat(`/produce {"topic": "u"}`+"\n", 3))
+		adm := kadm.NewClient(f.connect("admin"))
+		countProducers := func() int {
+			described, err := adm.DescribeProducers(t.Context(), kadm.TopicsSet{"u": {0: {}}})
+			f.must(err)
+			return len(described.SortedProducers())
+		}
+		before := countProducers()
+		f.run(strings.Repeat(`/produce {"topic": "u"}`+"\n", 20))
+		if after := countProducers(); before == 0 || after != before {
+			t.Errorf("the partition had %d producers, and has %d after 20 more calls", before, after)
+		}
 	})
 }
 

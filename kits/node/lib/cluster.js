@@ -28,6 +28,23 @@ async function startCluster(options, signal) {
   return cluster;
 }
 
+/** Returns the fields of a new record in the control API. */
+function formatRecord(topic, record) {
+  const isValue = typeof record === "string" || ArrayBuffer.isView(record);
+  const { key, value, headers = {}, partition, timestamp, ...unknown } = isValue ? { value: record } : requireObject(record);
+  if (Object.keys(unknown).length > 0) {
+    throw new TypeError(`a record has no field ${Object.keys(unknown).join(", ")}: pass the data as { value: ... }`);
+  }
+  return {
+    topic,
+    partition,
+    timestamp,
+    ...formatData("key", key),
+    ...formatData("value", value),
+    headers: Object.entries(requireObject(headers)).map(([name, data]) => ({ key: name, ...formatData("value", data) })),
+  };
+}
+
 class Cluster {
   #process;
   #brokers;
@@ -74,21 +91,13 @@ class Cluster {
   }
 
   async produce(topic, record, options) {
-    const isValue = typeof record === "string" || ArrayBuffer.isView(record);
-    const { key, value, headers = {}, partition, timestamp, ...unknown } = isValue ? { value: record } : requireObject(record);
-    if (Object.keys(unknown).length > 0) {
-      throw new TypeError(`a record has no field ${Object.keys(unknown).join(", ")}: pass the data as { value: ... }`);
-    }
-    const stored = await this.#process.call("POST", "/produce", {
-      topic,
-      partition,
-      timestamp,
-      ...formatData("key", key),
-      ...formatData("value", value),
-      headers: Object.entries(requireObject(headers)).map(([name, data]) => ({ key: name, ...formatData("value", data) })),
-      ...toFields(options),
-    });
-    return parseRecord(stored);
+    return parseRecord(await this.#process.call("POST", "/produce", { ...formatRecord(topic, record), ...toFields(options) }));
+  }
+
+  async produceAll(topic, records, options) {
+    if (!Array.isArray(records)) throw new TypeError("records must be an array");
+    const body = { records: records.map((record) => formatRecord(topic, record)), ...toFields(options) };
+    return (await this.#process.call("POST", "/produce-all", body)).records.map(parseRecord);
   }
 
   async records(topic, options) {

@@ -67,6 +67,11 @@ export class Cluster {
   /** Stores a record with acks=all, and returns the stored record. A string or a Buffer stands for `{ value }`. */
   produce(topic: string, record: NewRecord | string | Uint8Array, options?: WaitOptions): Promise<JockoRecord>;
   /**
+   * Is like `produce` for several records, and much faster than a call for each. It returns the stored records in the same
+   * order. If one does not match its schema, none is stored.
+   */
+  produceAll(topic: string, records: readonly (NewRecord | string | Uint8Array)[], options?: WaitOptions): Promise<JockoRecord[]>;
+  /**
    * Waits until the topic has at least `count` committed records, by default 0, and returns all of its records. The records
    * of a partition are in the order of their offsets, and the partitions are merged by timestamp. A number stands for
    * `{ count }`.

@@ -2,6 +2,6 @@
 
 from ._cluster import Broker, Cluster, Fault
 from ._process import JockoError
-from ._record import Record
+from ._record import NewRecord, Record
 
-__all__ = ["Broker", "Cluster", "Fault", "JockoError", "Record"]
+__all__ = ["Broker", "Cluster", "Fault", "JockoError", "NewRecord", "Record"]

@@ -44,6 +44,7 @@ class AsyncCluster:
         self.create_topic = _awaitable(cluster.create_topic)
         self.delete_topic = _awaitable(cluster.delete_topic)
         self.produce = _awaitable(cluster.produce)
+        self.produce_all = _awaitable(cluster.produce_all)
         self.records = _awaitable(cluster.records)
         self.reset = _awaitable(cluster.reset)
         self.set_baseline = _awaitable(cluster.set_baseline)

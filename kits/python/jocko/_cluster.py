@@ -1,12 +1,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Literal
 
 from ._aio import AsyncBroker, AsyncCluster, AsyncFault
 from ._process import RETAINED_LINES, JockoError, Process
-from ._record import Headers, Record, format_data, format_headers, parse_record
+from ._record import Headers, NewRecord, Record, format_record, parse_record
 
 Config = Mapping[str, str | int | float | bool]
 
@@ -130,9 +130,21 @@ class Cluster:
         :param partition: by default, the partition that the Java client chooses for the key, or 0 without a key
         :param timestamp: in milliseconds since 1970. The default is the current time.
         """
-        data = format_data("key", key) | format_data("value", value)
-        fields = {"topic": topic, "headers": format_headers(headers), "partition": partition, "timestamp": timestamp}
-        return parse_record(self._process.wait("/produce", timeout, **fields, **data))
+        record = NewRecord(value, key=key, headers=headers, partition=partition, timestamp=timestamp)
+        return parse_record(self._process.wait("/produce", timeout, **format_record(topic, record)))
+
+    def produce_all(self, topic: str, records: Iterable[object], *, timeout: float = 30) -> list[Record]:
+        """Is like ``produce`` for several records, and much faster than a call for each.
+
+        It returns the stored records in the same order. If one does not match its schema, none is stored.
+
+        :param records: values, or a ``NewRecord`` for each record that needs more than its value
+        """
+        if isinstance(records, (str, bytes, Mapping)):
+            raise TypeError("records must be a list of values or of NewRecords")
+        fields = [format_record(topic, r if isinstance(r, NewRecord) else NewRecord(r)) for r in records]
+        response = self._process.wait("/produce-all", timeout, records=fields)
+        return [parse_record(record) for record in response["records"]]
 
     def records(self, topic: str, count: int = 0, *, timeout: float = 30) -> list[Record]:
         """Waits until the topic has at least ``count`` committed records, and returns all of its records.

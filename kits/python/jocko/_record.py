@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
 Headers = Mapping[str, str | bytes | None] | Sequence[tuple[str, str | bytes | None]]
@@ -35,6 +35,28 @@ class Record:
     """The ID of the schema with which the key was decoded."""
     value_schema_id: int | None = field(repr=False)
     """The ID of the schema with which the value was decoded."""
+
+
+@dataclass(frozen=True)
+class NewRecord:
+    """An input of ``produce_all``. Its fields are the parameters of ``produce``."""
+
+    value: object
+    _: KW_ONLY
+    key: object = None
+    headers: Headers | None = None
+    partition: int | None = None
+    timestamp: int | None = None
+
+
+def format_record(topic: str, record: NewRecord) -> dict[str, object]:
+    fields: dict[str, object] = {
+        "topic": topic,
+        "headers": format_headers(record.headers),
+        "partition": record.partition,
+        "timestamp": record.timestamp,
+    }
+    return fields | format_data("key", record.key) | format_data("value", record.value)
 
 
 def format_data(name: str, data: object) -> dict[str, object]:

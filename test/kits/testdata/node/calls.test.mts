@@ -52,6 +52,9 @@ test("records", async ({ jocko }) => {
   // @ts-expect-error
   await expect(jocko.produce("orders", { id: 1 })).rejects.toThrow("no field id");
 
+  const several = await jocko.produceAll("invoices", ["tea", { key: "alice", value: { id: 2 } }]);
+  expect(several).toMatchObject([{ offset: 0, value: "tea" }, { offset: 1, key: "alice", value: '{"id":2}' }]);
+
   await jocko.deleteTopic("orders");
   await expect(jocko.records("orders")).rejects.toThrow("does not exist");
 });

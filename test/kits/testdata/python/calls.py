@@ -9,7 +9,7 @@ from urllib.request import urlopen
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
-from jocko import Cluster, JockoError, Record
+from jocko import Cluster, JockoError, NewRecord, Record
 
 pytestmark = pytest.mark.jocko(topics=["orders"])
 
@@ -53,6 +53,9 @@ def test_records(jocko: Cluster) -> None:
     assert [record.value for record in jocko.records("orders", 3)][1:] == ["", None]
     with pytest.raises(JockoError, match="3 of 4 records$"):
         jocko.records("orders", count=4, timeout=0.1)
+
+    several = jocko.produce_all("invoices", ["tea", NewRecord({"id": 2}, key="alice")])
+    assert [(r.offset, r.key, r.value) for r in several] == [(0, None, "tea"), (1, "alice", '{"id":2}')]
 
     jocko.delete_topic("orders")
     with pytest.raises(JockoError, match="does not exist"):

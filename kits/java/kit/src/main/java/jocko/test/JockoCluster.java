@@ -7,6 +7,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Collectors;
 
 /**
  * Kafka-compatible brokers and a schema registry in a child process, with their data in memory. JUnit tests get one from
@@ -101,6 +102,15 @@ public final class JockoCluster implements AutoCloseable {
     }
 
     /**
+     * Is like {@link #produce(NewRecord)} for several records, and much faster than a call for each. It returns the stored records in
+     * the same order. If one does not match its schema, none is stored.
+     */
+    public List<JockoRecord> produceAll(List<NewRecord> records) {
+        var fields = records.stream().map(record -> record.fields).collect(Collectors.toList());
+        return parseRecords(control.waitFor("/produce-all", Map.of("records", fields), TIMEOUT));
+    }
+
+    /**
      * Returns the committed records that a topic has now. The records of a partition are in the order of their offsets, and the
      * partitions are merged by timestamp.
      */
@@ -115,8 +125,12 @@ public final class JockoCluster implements AutoCloseable {
 
     /** Is {@link #records(String, int)} with another timeout. */
     public List<JockoRecord> records(String topic, int count, Duration timeout) {
+        return parseRecords(control.waitFor("/records", Map.of("topic", topic, "count", count), timeout));
+    }
+
+    private static List<JockoRecord> parseRecords(JsonObject response) {
         var records = new ArrayList<JockoRecord>();
-        for (Object fields : control.waitFor("/records", Map.of("topic", topic, "count", count), timeout).getArray("records")) {
+        for (Object fields : response.getArray("records")) {
             records.add(new JockoRecord((JsonObject) fields));
         }
         return records;

@@ -61,6 +61,10 @@ class Calls {
         assertFails(() -> jocko.records("orders", 4, Duration.ofMillis(100)), "3 of 4 records");
         assertThatThrownBy(() -> jocko.produce("orders", new Shop(""))).hasMessageContaining("serialize it to a byte[]");
 
+        var several = jocko.produceAll(List.of(NewRecord.to("invoices").value("tea"), NewRecord.to("invoices").key("alice").value("cake")));
+        assertThat(several).extracting(JockoRecord::value).containsExactly("tea", "cake");
+        assertThat(jocko.records("invoices")).isEqualTo(several);
+
         jocko.deleteTopic("orders");
         assertFails(() -> jocko.records("orders"), "does not exist");
     }
