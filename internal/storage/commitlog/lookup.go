@@ -193,7 +193,6 @@ func (l *Log) searchSegment(s *segment, timestamp int64, from record.Offset) (
 		return found, false, err
 	}
 	defer h.Unpin()
-	v.expireChecks(h.file, 0, v.size)
 	var pos int64
 	switch {
 	case timestamp <= 0: // No entry is earlier, so the oldest record is found without any index.
@@ -222,7 +221,16 @@ func (v *view) scanTime(h *handle, pos, timestamp int64, start record.Offset) (
 ) {
 	sc := newScan(h.file, v.size)
 	defer sc.close()
+	// Expiring the checks takes time for each page, so it stays just ahead of the scan.
+	expiredTo := pos
+	prepareRead := func(end int64) {
+		if end > expiredTo {
+			expiredTo = end + 2*scanBufferSize
+			v.expireChecks(h.file, pos, min(expiredTo, v.size))
+		}
+	}
 	for {
+		prepareRead(pos + scanBufferSize)
 		b, size, err := sc.header(pos)
 		if errors.Is(err, io.EOF) {
 			return found, false, nil
@@ -231,6 +239,7 @@ func (v *view) scanTime(h *handle, pos, timestamp int64, start record.Offset) (
 			return found, false, v.corruptError(pos, err)
 		}
 		if b.MaxTimestamp() >= timestamp && b.LastOffset() >= start {
+			prepareRead(pos + size)
 			if err := v.checkRange(h, &fileRange{from: pos, to: pos + size}); err != nil {
 				return found, false, err
 			}

@@ -57,9 +57,12 @@ var errStaleTimeEntry = errors.New("an entry of the time index does not match it
 // locateTimeEntry returns the position of the batch that an entry refers to, or errStaleTimeEntry.
 func (v *view) locateTimeEntry(h *handle, entry timeEntry) (pos int64, err error) {
 	err = v.withIndex(func() error {
+		offset := v.seg.base + record.Offset(entry.rel)
+		begin, end := v.readBounds(offset, 0)
+		v.expireChecks(h.file, begin, end)
 		sc := newScan(h.file, v.size)
 		defer sc.close()
-		b, _, at, err := v.find(&sc, v.seg.base+record.Offset(entry.rel))
+		b, _, at, err := v.find(&sc, offset)
 		if err == nil && (b == nil || b.MaxTimestamp() != entry.timestamp) {
 			return errStaleTimeEntry
 		}
