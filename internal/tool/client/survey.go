@@ -108,7 +108,8 @@ func describeTopicOverrides(ctx context.Context, adm Client, topics []string) (m
 		})
 	}
 	var resp protocol.DescribeConfigsResponse
-	if err := sendExtended(ctx, adm.AnyBroker(), &req, &resp); err != nil {
+	// If kgo selected the broker, it would build another request, without the tagged field.
+	if err := sendExtended(ctx, selectOneBroker(ctx, adm), &req, &resp); err != nil {
 		return nil, fmt.Errorf("configs of topics: %w", err)
 	}
 	var errs []error

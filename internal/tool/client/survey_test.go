@@ -1,7 +1,9 @@
 package client_test
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,6 +47,42 @@ func TestSurveyOutlastsADeletion(t *testing.T) {
 		model, err := client.Survey(t.Context(), open(kgo.WithHooks(afterLogDirs(deleteTopic))))
 		if err != nil || len(model.Topics) != 1 {
 			t.Fatalf("got %+v, %v", model, err)
+		}
+	})
+}
+
+// configBytes is a hook that sums up the bytes of DescribeConfigs responses.
+type configBytes struct{ atomic.Int64 }
+
+func (b *configBytes) OnBrokerRead(_ kgo.BrokerMetadata, key int16, bytes int, _, _ time.Duration, _ error) {
+	if key == int16(kmsg.DescribeConfigs) {
+		b.Add(int64(bytes))
+	}
+}
+
+func TestSurveyReadsInheritedConfigsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := jockotest.Start(t, jockotest.Config("log.retention.hours", "5"))
+		b.CreateTopic("own", 1, jockotest.TopicConfig("retention.ms", "3600000"))
+		read := new(configBytes)
+		adm, err := client.Open(t.Context(), client.Options{Seeds: []string{b.Addr()}, Timeout: time.Minute, Name: "jocko-test", Version: "1"},
+			kgo.Dialer(b.Dial), kgo.WithHooks(read))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer adm.Close()
+		_, err = client.Survey(t.Context(), adm)
+		withoutTopic := read.Swap(0)
+		b.CreateTopic("inherits", 1)
+		model, err2 := client.Survey(t.Context(), adm)
+		if err := errors.Join(err, err2); err != nil {
+			t.Fatal(err)
+		}
+		if own, inherited := model.Topics[model.Find("own")].Age, model.Topics[model.Find("inherits")].Age; own != time.Hour || inherited != 5*time.Hour {
+			t.Errorf("the topics keep their records for %v and %v", own, inherited)
+		}
+		if more := read.Load() - withoutTopic; more > 50 {
+			t.Errorf("a topic without configs added %d bytes", more)
 		}
 	})
 }
