@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/travisjeffery/jocko/internal/base/jsontext"
 )
 
 // jsonCursor reads a JSON text, avoiding copies where possible. Its results have a meaning only if the text is valid. With any other
@@ -21,7 +23,7 @@ type jsonCursor struct {
 // newJSONCursor returns a cursor over b, or an error if b is not a JSON object.
 func newJSONCursor(b []byte) (*jsonCursor, error) {
 	c := &jsonCursor{b: b}
-	if !json.Valid(b) {
+	if !jsontext.Valid(b) {
 		return nil, invalidJSON(b)
 	}
 	if c.kind() != '{' {

@@ -15,8 +15,11 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/tidwall/pretty"
 	"github.com/twmb/franz-go/pkg/sr"
 	"golang.org/x/sync/singleflight"
+
+	"github.com/travisjeffery/jocko/internal/base/jsontext"
 )
 
 // Limits on one Avro or Protobuf record. A few bytes can describe a far larger value in both formats.
@@ -167,7 +170,8 @@ func CompactJSON(text []byte) ([]byte, error) {
 	if !utf8.Valid(text) {
 		return nil, errors.New("text is not UTF-8")
 	}
-	var out bytes.Buffer
-	err := json.Compact(&out, text)
-	return out.Bytes(), err
+	if !jsontext.Valid(text) {
+		return nil, json.Compact(new(bytes.Buffer), text) // for its description of the mistake
+	}
+	return pretty.Ugly(text), nil
 }

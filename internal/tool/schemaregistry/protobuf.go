@@ -49,10 +49,11 @@ func (s protobufSchema) decode(payload []byte, maxBytes int) (text []byte, err e
 		return nil, err
 	}
 	message := dynamicpb.NewMessage(descriptor)
-	if err := (proto.UnmarshalOptions{Resolver: s.Types}).Unmarshal(payload, message); err != nil {
+	if err := (proto.UnmarshalOptions{Resolver: s.Types, AllowPartial: !check.hasRequired}).Unmarshal(payload, message); err != nil {
 		return nil, err
 	}
-	text, err = protojson.MarshalOptions{Resolver: s.Types, UseProtoNames: true, EmitDefaultValues: true}.Marshal(message)
+	// Each search for missing required fields would visit the whole message again.
+	text, err = protojson.MarshalOptions{Resolver: s.Types, UseProtoNames: true, EmitDefaultValues: true, AllowPartial: true}.Marshal(message)
 	if err != nil {
 		return nil, err
 	}
@@ -65,6 +66,8 @@ type protobufChecker struct {
 	types   *dynamicpb.Types
 	cost    int // estimated bytes
 	maxCost int
+	// hasRequired is set if the type of a message in the payload has a required field.
+	hasRequired bool
 }
 
 func (c *protobufChecker) checkMessage(m protoreflect.MessageDescriptor, b []byte, depth int) error {
@@ -72,6 +75,7 @@ func (c *protobufChecker) checkMessage(m protoreflect.MessageDescriptor, b []byt
 		return errTooDeep
 	}
 	c.cost += messageCost
+	c.hasRequired = c.hasRequired || m.RequiredNumbers().Len() > 0
 	for i := range m.Fields().Len() { // Default values are printed too.
 		c.cost += len(m.Fields().Get(i).Name()) + 8
 	}

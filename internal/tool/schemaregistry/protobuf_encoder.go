@@ -63,6 +63,6 @@ func (e protobufEncoder) appendPayload(dst, text []byte) (_ []byte, err error) {
 	if err := (protojson.UnmarshalOptions{Resolver: e.schema.Types, RecursionLimit: maxDepth}).Unmarshal(text, message); err != nil {
 		return nil, fmt.Errorf("message %s: %.500s", e.message.FullName(), protojsonPrefix.ReplaceAllString(err.Error(), ""))
 	}
-	// Equal keys must have equal bytes, for partitioning and compaction.
-	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, message)
+	// Equal keys must have equal bytes, for partitioning and compaction. Unmarshal has checked the required fields.
+	return proto.MarshalOptions{Deterministic: true, AllowPartial: true}.MarshalAppend(dst, message)
 }
