@@ -92,7 +92,7 @@ func clientTrackingRow() *workload {
 // measureClientTracking reads the cost from a CPU profile, because the difference between two builds would vanish in the noise. The
 // producers share one client ID, and so one lock.
 func measureClientTracking(ctx context.Context, c *scaleCluster) error {
-	url, err := c.findConsoleURL()
+	url, err := findConsoleURL(c.all[0])
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func measureConsole(ctx context.Context, c *scaleCluster) error {
 	if err := c.addRecordsAndGroups(ctx, c.env.scaled(1000)); err != nil {
 		return err
 	}
-	url, err := c.findConsoleURL()
+	url, err := findConsoleURL(c.all[0])
 	if err != nil {
 		return err
 	}
@@ -60,9 +60,9 @@ func measureConsole(ctx context.Context, c *scaleCluster) error {
 	return c.measureFlood(ctx, url)
 }
 
-// findConsoleURL returns the URL of the first broker's admin endpoint, which ends in a slash.
-func (c *scaleCluster) findConsoleURL() (string, error) {
-	banner, err := os.ReadFile(c.all[0].LogFile())
+// findConsoleURL returns the URL of a broker's admin endpoint, which ends in a slash.
+func findConsoleURL(b *brokers.Broker) (string, error) {
+	banner, err := os.ReadFile(b.LogFile())
 	url := regexp.MustCompile(`console +(http\S+)`).FindSubmatch(banner)
 	if url == nil {
 		return "", errors.Join(errors.New("the broker printed no console URL"), err)

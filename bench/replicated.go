@@ -223,6 +223,21 @@ func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSo
 // recordAge exceeds the 10 s for which Jocko serves records without checking that they are still cached.
 const recordAge = 12 * time.Second
 
+// withMetrics is the config of the workloads that report the bytes that Jocko has verified. Kafka ignores it.
+var withMetrics = map[string]string{"admin.listener": "127.0.0.1:0"}
+
+// verifiedMB returns the bytes whose checksums Jocko's brokers have verified for reads.
+func verifiedMB(ctx context.Context, e *env) (sum float64, _ error) {
+	for i := 0; e.kind == brokers.Jocko && i < len(e.brokers); i++ {
+		verified, err := scrapeSum(ctx, e.brokers[i], "jocko_log_verified_bytes_total")
+		if err != nil {
+			return 0, err
+		}
+		sum += verified / mb
+	}
+	return sum, nil
+}
+
 // readAged measures the first pass over records that have been at rest in the page cache. "disk read MB" shows whether
 // they stayed there.
 func readAged(ctx context.Context, e *env) (values, error) { return readAtRest(ctx, e, false) }
@@ -279,6 +294,10 @@ func readPass(ctx context.Context, e *env, leaders []string, sent []int64, fromD
 			return nil, err
 		}
 	}
+	verifiedBefore, err := verifiedMB(ctx, e)
+	if err != nil {
+		return nil, err
+	}
 	diskBefore := diskReadMB(e.brokers...)
 	jvmBefore := readJVMTimes(e.brokers)
 	m, err := e.meter()
@@ -298,8 +317,11 @@ func readPass(ctx context.Context, e *env, leaders []string, sent []int64, fromD
 	v["disk read MB"] = diskReadMB(e.brokers...) - diskBefore
 	if e.kind == brokers.Kafka {
 		v[jitPercent] = readJVMTimes(e.brokers).jitPercentSince(jvmBefore) // most of the run is preparation
+		return v, nil
 	}
-	return v, nil
+	verified, err := verifiedMB(ctx, e)
+	v["verified MB"] = verified - verifiedBefore
+	return v, err
 }
 
 // readFromLeader reads the partitions that the broker at addr leads, up to ends.

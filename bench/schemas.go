@@ -80,9 +80,14 @@ var spelledSchemas = []spelledSchema{
 
 // body returns the request for a version, which has 12 fields.
 func (s spelledSchema) body(field string, version int) string {
+	return s.listFields(field, version, 12)
+}
+
+// listFields returns the request for a schema that has count fields with consecutive numbers.
+func (s spelledSchema) listFields(field string, first, count int) string {
 	var fields []string
-	for f := range 12 {
-		fields = append(fields, fmt.Sprintf(field, version+f))
+	for f := range count {
+		fields = append(fields, fmt.Sprintf(field, first+f))
 	}
 	body, _ := json.Marshal(map[string]string{"schemaType": s.format, "schema": fmt.Sprintf(s.outer, strings.Join(fields, s.separator))})
 	return string(body)
@@ -130,6 +135,38 @@ func findSchemas(ctx context.Context, e *env) (values, error) {
 	}
 	latencies.fill(v, "lookup ")
 	return v, nil
+}
+
+// registerTransitively registers 300 versions with the level FULL_TRANSITIVE, and times the last ten. The versions either have 12
+// fields each, or grow to 300. It has no values for Kafka.
+func registerTransitively(ctx context.Context, e *env) (values, error) {
+	const versions, timed = 300, 10
+	if e.kind != brokers.Jocko {
+		return values{}, nil
+	}
+	b, registry, err := startRegistry(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	defer b.Kill()
+	defer registry.transport.CloseIdleConnections()
+	err = registry.send(ctx, http.MethodPut, "/config", `{"compatibility":"FULL_TRANSITIVE"}`)
+	v := values{}
+	for _, s := range spelledSchemas[:2] { // Adding a property to a JSON Schema is not compatible in both directions.
+		for name, body := range map[string]func(version int) string{
+			"12 fields": func(version int) string { return s.body(s.registeredField, version) },
+			"growing":   func(version int) string { return s.listFields(s.registeredField, 1, version) },
+		} {
+			for version := 1; version <= versions && err == nil; version++ {
+				began := time.Now()
+				err = registry.send(ctx, http.MethodPost, "/subjects/"+s.format+name[:2]+"/versions", body(version))
+				if version > versions-timed {
+					v[s.format+" "+name+" ms"] += time.Since(began).Seconds() * 1000 / timed
+				}
+			}
+		}
+	}
+	return v, err
 }
 
 func startRegistry(ctx context.Context, e *env) (*brokers.Broker, registryClient, error) {

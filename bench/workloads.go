@@ -86,8 +86,8 @@ var workloads = []*workload{
 	replicatedUnbatched,
 	cluster("replicated-low-rate", "1,000 records/s without linger", nil, fixedRates(1000),
 		lower("broker CPU %", 0, 0.4), lower("p50 ms", 0, 1), lower("p99 ms", 0, 1)),
-	cluster("replicated-consume", "first pass over records older than 10 s", nil, readAged, lower("CPU s/GB", 0, 1)),
-	cluster("replicated-disk-read", "first pass over records that are not cached", nil, readEvicted, lower("CPU s/GB", 0, 1)),
+	cluster("replicated-consume", "first pass over records older than 10 s", withMetrics, readAged, lower("CPU s/GB", 0, 1)),
+	cluster("replicated-disk-read", "first pass over records that are not cached", withMetrics, readEvicted, lower("CPU s/GB", 0, 1)),
 	{
 		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
 		placement: free, brokers: 3, run: perfTools,
@@ -357,6 +357,11 @@ var workloads = []*workload{
 	loadingRow("load-offsets-50", 50),
 	scaleBrokersRow(3), scaleBrokersRow(9), scaleBrokersRow(25), scaleReplicasRow(30_000), consoleRow(),
 	clientListRow(), clientTrackingRow(),
+	timeLookupRow(), aclDeletionRow(), offsetsScrapeRow(), explainRow(), formatsRow(), kitProduceRow(),
+	{
+		name: "schema-transitive", title: "register the 300th version with FULL_TRANSITIVE (Jocko only)", placement: free,
+		ownBrokers: true, run: registerTransitively, goals: []goal{lower("AVRO 12 fields ms", 0, 0).atMost(10), lower("PROTOBUF 12 fields ms", 0, 0).atMost(10)},
+	},
 	{
 		name: "binary-size", title: "size of the binary, or of the jars", placement: free, ownBrokers: true,
 		run:   binarySize,
