@@ -16,6 +16,18 @@ const (
 	draft2020 = `"$schema":"https://json-schema.org/draft/2020-12/schema",`
 )
 
+func TestValidateJSONBoundsItsValue(t *testing.T) {
+	s := mustParseNew(t, JSON, `{}`)
+	for value, want := range map[string]string{
+		`{"a":[1e999999]}`: "too large an exponent", "\"\xff\"": "not UTF-8", `1 2`: "invalid JSON", `{"a":`: "invalid JSON",
+		strings.Repeat("[", maxJSONDepth+2) + strings.Repeat("]", maxJSONDepth+2): "levels deep",
+	} {
+		if err := s.ValidateJSON([]byte(value)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.20s: got %v, want %s", value, err, want)
+		}
+	}
+}
+
 func TestValidateJSON(t *testing.T) {
 	refs := []Source{
 		{"unit.json", `{"enum":["kg"]}`},

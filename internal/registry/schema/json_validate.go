@@ -1,13 +1,17 @@
 package schema
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -29,11 +33,38 @@ func (s *Schema) ValidateJSON(value []byte) error {
 	if s.typ != JSON {
 		return fmt.Errorf("the schema is %s, not JSON", s.typ)
 	}
-	v, err := decodeJSON(string(value))
-	if err != nil {
-		return err
+	if !utf8.Valid(value) {
+		return errNotUTF8
 	}
-	return s.json.validator.validate(plainValue(v), baseSubschemas+subschemasPerByte*len(value))
+	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(value)) // decodeJSON is several times as slow, because it keeps the order of keys
+	if err == nil {
+		err = checkBounds(v, 0)
+	}
+	if err != nil {
+		return fmt.Errorf("invalid JSON: %w", err)
+	}
+	return s.json.validator.validate(v, baseSubschemas+subschemasPerByte*len(value))
+}
+
+// checkBounds applies the limits of decodeJSON to a value that the library has decoded.
+func checkBounds(v any, depth int) error {
+	if depth > maxJSONDepth {
+		return errJSONTooDeep
+	}
+	var err error
+	switch v := v.(type) {
+	case json.Number:
+		err = checkNumber(v)
+	case []any:
+		for _, element := range v {
+			err = cmp.Or(err, checkBounds(element, depth+1))
+		}
+	case map[string]any:
+		for _, member := range v {
+			err = cmp.Or(err, checkBounds(member, depth+1))
+		}
+	}
+	return err
 }
 
 // jsonValidator runs the library, which has no bounds of its own. It is an extension of every subschema, and stops the

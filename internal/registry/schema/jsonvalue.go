@@ -74,10 +74,15 @@ func valueOf[T any](o *object, key string) T {
 	return v
 }
 
+var (
+	errNotUTF8     = errors.New("invalid JSON: the text is not UTF-8")
+	errJSONTooDeep = fmt.Errorf("nested more than %d levels deep", maxJSONDepth)
+)
+
 // decodeJSON parses exactly one JSON value.
 func decodeJSON(text string) (any, error) {
 	if !utf8.ValidString(text) {
-		return nil, errors.New("invalid JSON: the text is not UTF-8")
+		return nil, errNotUTF8
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
@@ -96,7 +101,7 @@ func decodeJSON(text string) (any, error) {
 
 func decodeValue(d *json.Decoder, depth int) (any, error) {
 	if depth > maxJSONDepth {
-		return nil, fmt.Errorf("nested more than %d levels deep", maxJSONDepth)
+		return nil, errJSONTooDeep
 	}
 	token, err := d.Token()
 	if err != nil {
@@ -131,10 +136,17 @@ func decodeValue(d *json.Decoder, depth int) (any, error) {
 		_, err := d.Token()
 		return o, err
 	}
-	if n, ok := token.(json.Number); ok && !isBoundedNumber(n) {
-		return nil, fmt.Errorf("the number %.40s has too many digits or too large an exponent", n)
+	if n, isNumber := token.(json.Number); isNumber {
+		return n, checkNumber(n)
 	}
 	return token, nil
+}
+
+func checkNumber(n json.Number) error {
+	if !isBoundedNumber(n) {
+		return fmt.Errorf("the number %.40s has too many digits or too large an exponent", n)
+	}
+	return nil
 }
 
 // isBoundedNumber reports whether exact arithmetic on n is cheap. It is true of every float64.
