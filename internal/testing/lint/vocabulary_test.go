@@ -25,8 +25,8 @@ var nonstandardTerms = map[string]string{
 	"passed over":   "skipped",
 }
 
-// exemptPaths are this file and the archived results, which keep their original wording.
-var exemptPaths = []string{"internal/testing/lint/vocabulary_test.go", "bench/results"}
+// exemptPaths may contain the terms, because they list them.
+var exemptPaths = []string{"internal/testing/lint/vocabulary_test.go"}
 
 // Code and documentation use the terms that a Kafka engineer would search for.
 func TestStandardVocabulary(t *testing.T) {
