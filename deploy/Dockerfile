@@ -1,4 +1,4 @@
-# An image that can replace the apache/kafka, Confluent and Bitnami images; see docs/getting-started/containers.md.
+# An image that can replace the apache/kafka, Confluent and Bitnami images; see docs/reference/container-image.md.
 # Build it from the repository root:
 #
 #   docker build -f deploy/Dockerfile -t jocko .

@@ -1,5 +1,5 @@
 # A three-broker cluster on localhost. The cluster secret in this file is for evaluation only; to generate your own,
-# see docs/operations/cluster.md.
+# see docs/manual/deploy.md.
 #
 #   docker compose -f deploy/compose-cluster.yml up --build
 #

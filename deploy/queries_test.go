@@ -188,7 +188,7 @@ func rules(t *testing.T) []rulefmt.Rule {
 // TestAlertRules checks that each rule is complete, that its metrics exist, and that the runbook has a section for
 // it.
 func TestAlertRules(t *testing.T) {
-	runbook, err := os.ReadFile("../docs/operations/runbook.md")
+	runbook, err := os.ReadFile("../docs/reference/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func TestAlertRules(t *testing.T) {
 		if s := r.Labels["severity"]; s != "page" && s != "ticket" {
 			t.Errorf("%s: got severity %q, want page or ticket", r.Alert, s)
 		}
-		want := "docs/operations/runbook.md#" + strings.ToLower(r.Alert)
+		want := "docs/reference/runbook.md#" + strings.ToLower(r.Alert)
 		if r.Annotations["runbook_url"] != want ||
 			!strings.Contains(string(runbook), "\n## "+r.Alert+"\n") {
 			t.Errorf("runbook has no section for %s, or link %s is wrong", r.Alert,

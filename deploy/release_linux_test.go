@@ -169,7 +169,7 @@ func checkArchive(t *testing.T, clone, dist string) {
 	run(t, "tar", "xzf", dist+"/"+name+".tar.gz", "-C", dir)
 	dir = filepath.Join(dir, name)
 	for _, file := range []string{
-		"LICENSE", "README.md", "docs/operations/cluster.md", "man/jocko-server.1.gz", "completions/jocko.zsh",
+		"LICENSE", "README.md", "docs/manual/deploy.md", "man/jocko-server.1.gz", "completions/jocko.zsh",
 		"config/small.properties", "systemd/jocko.service", "monitoring/alerts.yml", "helm/jocko/templates/_helpers.tpl",
 	} {
 		if readFile(t, filepath.Join(dir, file)) == "" {

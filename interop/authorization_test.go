@@ -20,7 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/test/ports"
 )
 
-// TestMinimalACLs runs each kind of application as a user that has only the ACLs in docs/operations/authorization.md.
+// TestMinimalACLs runs each kind of application as a user that has only the ACLs in docs/reference/security.md.
 func TestMinimalACLs(t *testing.T) {
 	t.Parallel()
 	b := startWithSASL(t, brokers.Jocko, authz.Config("producer", "consumer", "transactions", "streams", "connect"))
@@ -77,7 +77,7 @@ var aclRow = regexp.MustCompile("(?m)^\\| ([A-Z_]+) \\| `(.+?)` \\| (.+?) \\|")
 
 // grantDocumentedACLs gives a user the ACLs in one section of the documentation.
 func grantDocumentedACLs(t *testing.T, addr, user, section string) {
-	page, err := os.ReadFile("../docs/operations/authorization.md")
+	page, err := os.ReadFile("../docs/reference/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ var (
 // broker with the default configuration.
 func TestFirstApplication(t *testing.T) {
 	tier.Integration(t)
-	page, err := os.ReadFile("../docs/getting-started/first-application.md")
+	page, err := os.ReadFile("../docs/manual/applications.md")
 	if err != nil {
 		t.Fatal(err)
 	}

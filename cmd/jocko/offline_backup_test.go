@@ -117,7 +117,7 @@ func (s *backupSite) transact(value string, end *kgo.TransactionEndTry) {
 	}
 }
 
-// TestBackupAndRestore follows docs/operations/backup.md, and restores to other directories and ports.
+// TestBackupAndRestore follows docs/manual/backup.md, and restores to other directories and ports.
 func TestBackupAndRestore(t *testing.T) {
 	tier.Integration(t)
 	for _, nodes := range []int{1, 3} {

@@ -71,8 +71,8 @@ func TestDocs(t *testing.T) {
 	b.WriteString("# Kafka APIs\n\nThis page lists the APIs of a Kafka 4.4 broker listener and the versions " +
 		"that Jocko supports. To query a running Jocko or Kafka broker, run:\n\n    jocko api-versions\n\n" +
 		"The Permissions column lists the ACL operations and resource types that each API checks. " +
-		"Without an [authorizer](../operations/authorization.md), every request is allowed.\n\n" +
-		"The Audited column marks the APIs whose changes or logins the [audit log](../operations/authorization.md#audit-log) " +
+		"Without an [authorizer](../manual/secure.md#acls), every request is allowed.\n\n" +
+		"The Audited column marks the APIs whose changes or logins the [audit log](../manual/secure.md#audit-log) " +
 		"records. It records the denials of every API.\n\n" +
 		"The table is generated from `internal/broker/apis.go`.\n\n" +
 		"| Key | API | Versions | Permissions | Audited | Notes |\n|---|---|---|---|---|---|\n")

@@ -330,7 +330,7 @@ func rejectionReason(name string) string {
 		return "There is no such TLS or SASL config, and ignoring it could leave the listener unprotected."
 	case name == "zookeeper.connect":
 		return "Jocko does not use ZooKeeper and cannot join an Apache Kafka cluster. To start a new cluster, remove it. " +
-			"To keep the data, see the guide to migrating from Apache Kafka."
+			"To keep the data, see docs/manual/migrate.md."
 	}
 	return ""
 }

@@ -110,7 +110,7 @@ func (n *Node) adoptLogDirs() error {
 			return fmt.Errorf("%s belongs to another generation of the cluster: the cluster was restored from a backup, "+
 				"and this directory is not part of that restore. Replace it with an empty directory, and keep the old "+
 				"one while you may need records that only it has. Do not copy its partitions, even quarantined ones, "+
-				"into a log directory. See docs/operations/backup.md", dir.Path)
+				"into a log directory. See docs/reference/backup.md#nodes-that-are-not-restored", dir.Path)
 		}
 		if err := commitlog.WriteGeneration(n.env.FS, dir.Path, want); err != nil {
 			return fmt.Errorf("recording the cluster generation: %w", err)

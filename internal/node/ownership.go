@@ -153,7 +153,7 @@ func (n *Node) checkClusterID(id string) error {
 	return nil
 }
 
-const unchangedHint = "Nothing was changed. See docs/operations/troubleshooting.md"
+const unchangedHint = "Nothing was changed. See docs/reference/errors.md#broker-fails-to-start"
 
 // checkUnowned rejects directories that hold data when the metadata log is new and so has no record of that data.
 func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
@@ -171,12 +171,12 @@ func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
 		case d.Partitions > 0:
 			return fmt.Errorf("there is no metadata log in %s, but %s holds %d partitions, such as %s, which cannot "+
 				"be used without it. Check that its disk is mounted. Restore %s, or set metadata.log.dir to its location; to create a new cluster, "+
-				"set log.dirs to new directories. If the partitions belong to Apache Kafka, see docs/getting-started/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
+				"set log.dirs to new directories. If the partitions belong to Apache Kafka, see docs/manual/migrate.md. %s", n.raftDir(), d.Path, d.Partitions,
 				d.Example, n.raftDir(), unchangedHint)
 		case d.ClusterID != "":
 			return fmt.Errorf("there is no metadata log in %s, but %s belongs to cluster %s. Check that its disk is mounted. Restore %s, or set "+
 				"metadata.log.dir to its location; to create a new cluster, set log.dirs to new directories. If the directory "+
-				"belongs to Apache Kafka, see docs/getting-started/migrating.md. %s",
+				"belongs to Apache Kafka, see docs/manual/migrate.md. %s",
 				n.raftDir(), d.Path, d.ClusterID, n.raftDir(), unchangedHint)
 		}
 	}
@@ -190,7 +190,7 @@ func (n *Node) hasMetadataLog(raftDir string) bool {
 
 func kafkaDirError(d commitlog.Contents) error {
 	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which cannot be opened in place. Convert it "+
-		"with `jocko import kafka`, as described in docs/getting-started/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
+		"with `jocko import kafka`, as described in docs/manual/migrate.md. %s", d.Path, d.Kafka, unchangedHint)
 }
 
 // checkOwned checks a directory against an existing metadata log. It rejects directories of another cluster or node,

@@ -295,10 +295,10 @@ func TestKafkaDirectoriesAreRejected(t *testing.T) {
 		"a further log dir": {map[string]string{
 			"meta.properties":    kafkaMeta,
 			"orders-0" + segment: "x",
-		}, []string{"docs/getting-started/migrating.md"}},
+		}, []string{"docs/manual/migrate.md"}},
 		"an empty log dir": {
 			map[string]string{"meta.properties": kafkaMeta},
-			[]string{"belongs to cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/getting-started/migrating.md"},
+			[]string{"belongs to cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/manual/migrate.md"},
 		},
 		"ZooKeeper mode": {map[string]string{
 			"meta.properties":    "#\nversion=0\nbroker.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\n",
@@ -307,7 +307,7 @@ func TestKafkaDirectoriesAreRejected(t *testing.T) {
 		"ZooKeeper mode, empty": {map[string]string{"meta.properties": "#\nversion=0\nbroker.id=1\n"}, []string{"of version 0"}},
 		"copied partition directories": {
 			map[string]string{"orders-0" + segment: "x"},
-			[]string{"docs/getting-started/migrating.md"},
+			[]string{"docs/manual/migrate.md"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -73,7 +73,7 @@ func TestProduction(t *testing.T) {
 	}
 }
 
-// See "Preparing" in docs/operations/disaster-recovery.md.
+// See "Preparing a standby" in docs/manual/backup.md.
 func install(d *deployment) {
 	for _, s := range d.sites {
 		s.start()
@@ -84,7 +84,7 @@ func install(d *deployment) {
 	d.traffic.start(d.primary)
 }
 
-// See "At startup" and "On a standby" in docs/operations/apply.md.
+// See "At startup" and "On a standby" in docs/reference/apply-file.md.
 func declareSchema(d *deployment) {
 	for _, s := range d.sites {
 		s.writeApplyFile(`schemas: [{subject: refunds-value, type: avro, schema: '"long"'}]`)
@@ -93,7 +93,7 @@ func declareSchema(d *deployment) {
 	d.fromNowOn(prints("schema get refunds-value", "long"))
 }
 
-// See docs/operations/upgrades.md.
+// See docs/manual/upgrade.md.
 func restartInTurn(d *deployment) {
 	for _, s := range d.sites {
 		for _, n := range s.nodes {
@@ -105,7 +105,7 @@ func restartInTurn(d *deployment) {
 	}
 }
 
-// See "Renewing certificates" in docs/operations/tls.md.
+// See "Renewing certificates" in docs/manual/secure.md.
 func renewCertificates(d *deployment) {
 	expiry := time.Now().Add(30 * time.Second)
 	for _, n := range d.brokers() {
@@ -136,7 +136,7 @@ func changePasswords(d *deployment) {
 	d.fromNowOn(cannotLogIn("mirror", firstPassword))
 }
 
-// See docs/operations/apply.md. The mirror copies the deletion of an ACL, but not that of a user.
+// See docs/reference/apply-file.md. The mirror copies the deletion of an ACL, but not that of a user.
 func revokeAccess(d *deployment) {
 	d.primary.jocko("acl delete --principal contractor")
 	d.primary.jocko("acl delete --principal office --topic logs")
@@ -160,7 +160,7 @@ func changeConfigs(d *deployment) {
 	d.fromNowOn(prints("config get cluster max.connections.per.ip", "750"))
 }
 
-// See "Replication throughput" in docs/operations/sizing.md. The number of fetchers also changes during a stall.
+// See "Replication throughput" in docs/manual/size.md. The number of fetchers also changes during a stall.
 func disturbFetchers(d *deployment) {
 	s := d.primary
 	for _, change := range []string{"", "set cluster num.replica.fetchers=3", "unset cluster num.replica.fetchers"} {
@@ -192,7 +192,7 @@ func crashNodes(d *deployment) {
 	n.start()
 }
 
-// See "Replacing a node" in docs/operations/cluster.md.
+// See "Replacing a node" in docs/manual/deploy.md.
 func replaceDisks(d *deployment) {
 	for _, n := range []*member{d.primary.activeController(), d.primary.node(12), d.standby.node(22)} {
 		n.crash()
@@ -202,14 +202,14 @@ func replaceDisks(d *deployment) {
 	}
 }
 
-// See docs/operations/scaling.md. With process.roles, balancing is not automatic.
+// See docs/manual/deploy.md. With process.roles, balancing is not automatic.
 func addBroker(d *deployment) {
 	d.primary.addNode(14).start()
 	d.primary.jocko("cluster rebalance")
 	d.primary.await(prints("partition list --broker 14", "__consumer_offsets"))
 }
 
-// See "Removing a broker" in docs/operations/scaling.md.
+// See "Removing a node" in docs/manual/deploy.md.
 func removeBroker(d *deployment) {
 	if d.primary.node(14) == nil {
 		addBroker(d)
@@ -218,7 +218,7 @@ func removeBroker(d *deployment) {
 	d.primary.node(13).retire()
 }
 
-// See "Disk full" in docs/operations/disks.md. First records fill all disks of the site, and then another program fills one.
+// See "Disk full" in docs/manual/monitor.md. First records fill all disks of the site, and then another program fills one.
 func fillDisks(d *deployment, s *site) {
 	d.primary.jocko("perf produce logs --size 10000 --rate 800 --buffered 800 --records %d", s.diskSize/10000)
 	s.await(prints("explain topic logs", "Deleted early"))
@@ -307,7 +307,7 @@ func eraseAllDisks(d *deployment) {
 	d.traffic.start(s)
 }
 
-// See "Failing over" in docs/operations/disaster-recovery.md.
+// See "Failing over" in docs/manual/backup.md.
 func failOver(d *deployment) {
 	d.standby.jocko("mirror promote dr --force --dry-run")
 
@@ -322,7 +322,7 @@ func failOver(d *deployment) {
 	d.traffic.start(d.standby)
 }
 
-// See "Failing back" in docs/operations/disaster-recovery.md.
+// See "Failing back" in docs/reference/mirrors.md.
 func failBack(d *deployment) {
 	if d.primary.isUp {
 		failOver(d)

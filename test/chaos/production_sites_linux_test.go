@@ -263,7 +263,7 @@ func (s *site) addNode(id int) *member {
 	return n
 }
 
-// configure combines the shipped file, that of jocko security init, and "Dedicated controllers" in docs/operations/cluster.md.
+// configure combines the shipped file, that of jocko security init, and "Dedicated controllers" in docs/reference/cluster-setups.md.
 func (n *member) configure() config.Map {
 	s := n.site
 	configs := readShippedConfig(s.t, "small.properties")
@@ -277,7 +277,7 @@ func (n *member) configure() config.Map {
 		maps.Copy(configs, secure)
 		configs["advertised.listeners"] = "SASL_SSL://" + n.process.Addr
 		configs["ssl.keystore.location"] = n.keystore
-		configs["sasl.enabled.mechanisms"] += ",PLAIN" // for kcat; see "PLAIN" in docs/operations/authentication.md
+		configs["sasl.enabled.mechanisms"] += ",PLAIN" // for kcat; see "PLAIN" in docs/reference/security.md
 		configs["audit.log.file"] = filepath.Join(n.disk, "audit.log")
 		configs["apply.file"] = s.applyFile()
 		configs["schema.registry.listener"] = "8081"

@@ -33,7 +33,7 @@ func (d *deployment) historyLength() int64 {
 	return 10*d.primary.diskSize/historyValueSize/historyPartitions + 1
 }
 
-// writeHistory writes ten times as much as a broker's disk holds, with a replica on each. See docs/operations/tiered-storage.md.
+// writeHistory writes ten times as much as a broker's disk holds, with a replica on each. See docs/manual/backup.md.
 func writeHistory(d *deployment) {
 	if d.hasHistory {
 		return

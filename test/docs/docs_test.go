@@ -48,9 +48,9 @@ func TestDocs(t *testing.T) {
 	}
 	home := newHome(t)
 	for _, page := range []string{
-		"README.md", "docs/getting-started/tour.md", "examples/cluster/README.md",
-		"docs/operations/securing-a-running-cluster.md",
-		"docs/getting-started/secure-cluster.md", // last, because it selects a profile
+		"README.md", "docs/manual/tour.md", "examples/cluster/README.md",
+		"examples/securing/README.md",
+		"docs/manual/secure.md", // last, because it selects a profile
 	} {
 		if !t.Failed() {
 			runPage(t, home, page)
@@ -133,7 +133,7 @@ func runPage(t *testing.T, home, path string) {
 
 // chapterDir returns the name of the directory in which a chapter starts.
 func chapterDir(path string, chapter int) string {
-	if path == "docs/getting-started/tour.md" {
+	if path == "docs/manual/tour.md" {
 		return fmt.Sprintf("chapter-%d", chapter)
 	}
 	return fmt.Sprintf("%s-%d", filepath.Base(filepath.Dir(path)), chapter)

@@ -60,7 +60,7 @@ func pathWithoutGo(t *testing.T) string {
 var codeBlock = regexp.MustCompile("(?s)(?:`([\\w./-]+)`:\n\n)?```(\\w+)\n(.*?)```")
 
 func readPage(t *testing.T, name string) string {
-	return strings.ReplaceAll(readFile(t, "../../docs/getting-started/"+name), "\r\n", "\n")
+	return strings.ReplaceAll(readFile(t, "../../docs/manual/"+name), "\r\n", "\n")
 }
 
 // followGuide processes the code blocks of a text in order. It runs sh, which must fail if it ends with "# fails", and

@@ -32,7 +32,7 @@ func ForEach(t *testing.T, test func(*testing.T, *Server)) {
 }
 
 // RunMinIO is like Run for MinIO, whose programs minio and mc must be on PATH. The server uses TLS with a private CA, has a KMS, and
-// grants ReadWrite and ReadOnly exactly the permissions in docs/operations/buckets.md.
+// grants ReadWrite and ReadOnly exactly the permissions in docs/reference/buckets.md.
 func RunMinIO(t testing.TB) *Server {
 	t.Helper()
 	tier.RequirePrograms(t, "minio", "mc")

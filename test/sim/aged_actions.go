@@ -193,7 +193,7 @@ func (h *aged) remount(m *Machine, volumes map[string]*Volume) (replaced map[str
 	return replaced
 }
 
-// quarantineMetadata runs `jocko quarantine metadata`. docs/operations/disks.md requires that before a node starts from a
+// quarantineMetadata runs `jocko quarantine metadata`. docs/reference/errors.md requires that before a node starts from a
 // snapshot while the cluster may have no controller, because Raft is unsafe if a voter forgets its log and its vote.
 func (h *aged) quarantineMetadata(m *Machine, v *Volume) {
 	raftDir := h.dirs[0] + "/__raft"

@@ -1,4 +1,4 @@
-# See docs/operations/kubernetes.md.
+# See docs/reference/helm-chart.md.
 
 # Number of brokers. A broker's node.id is the ordinal of its pod. Change this with Helm, not with kubectl scale.
 replicas: 3

@@ -120,7 +120,7 @@ func isPartOfRestore(img *metadata.Image, r *protocol.JoinClusterRequest) bool {
 // explainMismatch tells the operator of a rejected node what to do.
 func explainMismatch(img *metadata.Image, r *protocol.JoinClusterRequest) string {
 	const keep = "Move the old directories instead of deleting them: they may hold records that no other node has. " +
-		"See docs/operations/backup.md"
+		"See docs/reference/backup.md#nodes-that-are-not-restored"
 	switch {
 	case r.Restored:
 		return "this node was restored from a backup, but its cluster is running and is not part of that restore. To " +
@@ -129,7 +129,7 @@ func explainMismatch(img *metadata.Image, r *protocol.JoinClusterRequest) string
 	case img.Generation().ID == r.Generation:
 		return "the running cluster has this node's cluster ID, but none of its members, as if the controllers had started " +
 			"with empty directories. Stop them, and restore their directories or recover the metadata from a broker: see " +
-			"\"Recovering from quorum loss\" in docs/operations/cluster.md. To join the running cluster instead, start this " +
+			"\"Recovering from quorum loss\" in docs/manual/monitor.md. To join the running cluster instead, start this " +
 			"node with empty directories"
 	case img.Generation().Follows(r.Generation):
 		return "the cluster was restored from a backup, and this node was not, so its data is from a history that the " +

@@ -199,7 +199,7 @@ func (m *Membership) requestJoin(ctx context.Context, address string,
 		switch {
 		case code == 0 && !request.EmptyLog && (request.Restored || resp.Generation != request.Generation):
 			return JoinResult{}, fmt.Errorf("%w: the controller at %s does not belong to the cluster that was "+
-				"restored together with this node. See docs/operations/backup.md", errOtherGeneration, address)
+				"restored together with this node. See docs/reference/backup.md#nodes-that-are-not-restored", errOtherGeneration, address)
 		case code == 0:
 			result := JoinResult{metadata.BrokerID(resp.NodeId), resp.ClusterId, applied, address}
 			return result, m.adoptGeneration(resp.Generation)
@@ -376,7 +376,7 @@ func (m *Membership) waitReason() string {
 		return fmt.Sprintf("waiting for bootstrap node %s to return. If it is permanently lost, give the "+
 			"waiting nodes new log directories", p.address(p.bootstrapNode))
 	case slices.ContainsFunc(m.Gossip.Nodes(), func(n serf.Node) bool { return n.Import != "" }):
-		return "the first start after an import requires all imported nodes. If one is lost, see docs/getting-started/migrating.md"
+		return "the first start after an import requires all imported nodes. If one is lost, see docs/reference/import.md#missing-nodes"
 	case m.clusterID() != "":
 		return "no node of cluster " + m.clusterID() + " is reachable"
 	case slices.ContainsFunc(m.Gossip.Nodes(), isMember):

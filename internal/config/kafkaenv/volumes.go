@@ -64,7 +64,7 @@ func (l *loader) selectLogDir() error {
 	return nil
 }
 
-const unchangedHint = "Nothing was changed. See docs/getting-started/containers.md"
+const unchangedHint = "Nothing was changed. See docs/reference/container-image.md#volumes"
 
 // checkLogDirs returns an error if the configured directories are new and the node would abandon other data: Jocko's in
 // the formatted directories, or Kafka's as kafkaErr describes.

@@ -14,7 +14,7 @@ const zooKeeperKey = "zookeeper.connect"
 // clusterAdvice is the next step for the brokers of a ZooKeeper cluster.
 const clusterAdvice = "to form one cluster without ZooKeeper, set these on every broker: JOCKO_CLUSTER_JOIN to the " +
 	"brokers' host names, JOCKO_CLUSTER_BOOTSTRAP_EXPECT to their number, and JOCKO_CLUSTER_SECRET. " +
-	"See docs/getting-started/containers.md"
+	"See docs/reference/container-image.md#compose-files-with-zookeeper"
 
 // replaceZooKeeper removes zookeeper.connect, which config.Load rejects, from the configuration of a container. Unless
 // the node has other means to find a cluster, it sets l.ZooKeeper, or fails if the configs need several brokers.

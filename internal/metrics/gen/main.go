@@ -27,7 +27,7 @@ var intro string
 
 var sectionIntros = map[string]string{
 	"kafka_exporter": "These metrics describe the whole cluster, and are served only at " +
-		"[`/metrics/kafka-exporter`](../operations/monitoring.md#kafka_exporters-metrics).\n\n",
+		"[`/metrics/kafka-exporter`](health.md#kafka_exporters-metrics).\n\n",
 }
 
 // page returns the whole document.

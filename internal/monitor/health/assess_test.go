@@ -130,7 +130,7 @@ func TestAssess(t *testing.T) {
 
 // TestEveryKind checks that no fault leaves a cluster healthy, that it survives both encodings, and that it is documented.
 func TestEveryKind(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operations/health.md")
+	page, err := os.ReadFile("../../../docs/reference/health.md")
 	if err != nil {
 		t.Fatal(err)
 	}

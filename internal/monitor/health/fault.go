@@ -8,7 +8,7 @@ import (
 // Kind classifies a fault. The values are stable across versions, and a later version may add others.
 type Kind string
 
-// The kinds. See docs/operations/health.md.
+// The kinds. See docs/reference/health.md.
 const (
 	NoController          Kind = "no-controller"
 	ControllerUnreachable Kind = "controller-unreachable" // the reporting broker knows one, which does not respond

@@ -108,7 +108,7 @@ type Options struct {
 // IsURL reports whether text is meant as an argument of Open, as opposed to a path or a name.
 func IsURL(text string) bool { return strings.Contains(text, "://") }
 
-// Open returns the store at file:///DIRECTORY or s3://BUCKET/PREFIX. docs/operations/buckets.md describes the query parameters of
+// Open returns the store at file:///DIRECTORY or s3://BUCKET/PREFIX. docs/reference/buckets.md describes the query parameters of
 // the latter. Open sends no request. It returns a SettingsError for an invalid AWS_CA_BUNDLE or URL. The error does not quote the URL,
 // which may hold a secret.
 func Open(rawURL string, o Options) (Store, error) {
