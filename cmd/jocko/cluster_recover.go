@@ -26,7 +26,7 @@ DIR is the node's metadata.log.dir, or its first log directory (default ./jocko-
 several nodes survive, choose the one with the highest term, then the highest entry. Metadata that
 exists only on the other nodes is lost.
 
-See the cluster operations guide for the steps before and after recovery.`,
+"Recovering from quorum loss" in docs/manual/monitor.md has the steps before and after recovery.`,
 		Example: `  jocko cluster recover /var/lib/jocko
   jocko cluster recover /var/lib/jocko --execute`,
 		Args: maxArgs(1),

@@ -5,10 +5,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the golden files")
@@ -37,10 +39,17 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"\nTo enable tab completion, including topic names, run `source <(jocko completion bash)`. zsh, fish " +
 	"and powershell are also supported.\nCompletion omits the names that would need quotes in a shell.\n"
 
+const commonFlagsIntro = "Many commands share these flags, so the sections below only name them. The first five are the *connection flags*.\n" +
+	"`jocko help connection` lists the further flags for TLS and SASL."
+
+var connectionFlagNames = []string{"bootstrap", "command-config", "command-property", "profile", "timeout"}
+
 // TestDocs checks that the CLI reference matches the commands' help text.
 func TestDocs(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString(docsPreface)
+	common := commonFlags(t)
+	fmt.Fprintf(&b, "\n## Common flags\n\n%s\n\n```\n%s```\n", commonFlagsIntro, common.FlagUsagesWrapped(120))
 	fmt.Fprintf(&b, "\n## jocko help times\n\n%s\n", helpToMarkdown(timesHelp))
 	fmt.Fprintf(&b, "\n## jocko help units\n\n%s\n", helpToMarkdown(unitsHelp))
 	fmt.Fprintf(&b, "\n## jocko help output\n\n%s\n", helpToMarkdown(outputHelp))
@@ -48,7 +57,7 @@ func TestDocs(t *testing.T) {
 	fmt.Fprintf(&b, "\n## jocko help dry-run\n\n%s\n", helpToMarkdown(dryRunHelp))
 	fmt.Fprintf(&b, "\n## jocko help confirmation\n\n%s\n", helpToMarkdown(confirmationHelp))
 	fmt.Fprintf(&b, "\n## jocko help filter\n\n%s\n", helpToMarkdown(filterHelp))
-	documentCommand(&b, newRoot())
+	documentCommand(&b, newRoot(), common)
 	if *rewrite {
 		if err := os.WriteFile(docsFile, b.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
@@ -68,7 +77,53 @@ func helpToMarkdown(text string) string {
 	return strings.ReplaceAll(strings.TrimSpace(text), "\n  ", "\n    ")
 }
 
-func documentCommand(b *bytes.Buffer, cmd *cobra.Command) {
+// commonFlags returns the flags that the reference describes only once.
+func commonFlags(t *testing.T) *pflag.FlagSet {
+	common := pflag.NewFlagSet("", pflag.ContinueOnError)
+	common.SortFlags = false
+	add := func(command string, names ...string) {
+		cmd, _, err := newRoot().Find(strings.Fields(command))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range names {
+			common.AddFlag(cmd.Flags().Lookup(name))
+		}
+	}
+	add("topic delete", connectionFlagNames...)
+	add("topic delete", "format", "json", "dry-run", "yes")
+	add("broker list", "watch", "interval")
+	return common
+}
+
+// documentFlags describes a command's own flags, and names those that have the usage and the default of a common flag.
+func documentFlags(b *bytes.Buffer, cmd *cobra.Command, common *pflag.FlagSet) {
+	own := pflag.NewFlagSet("", pflag.ContinueOnError)
+	var connection, others []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		c := common.Lookup(f.Name)
+		isCommon := c != nil && !f.Hidden && c.Usage == f.Usage && c.DefValue == f.DefValue && c.Shorthand == f.Shorthand
+		switch {
+		case !isCommon:
+			own.AddFlag(f)
+		case slices.Contains(connectionFlagNames, f.Name):
+			connection = append(connection, "`--"+f.Name+"`")
+		default:
+			others = append(others, "`--"+f.Name+"`")
+		}
+	})
+	if own.HasAvailableFlags() {
+		fmt.Fprintf(b, "\n```\n%s```\n", own.FlagUsagesWrapped(120))
+	}
+	if len(connection) == len(connectionFlagNames) {
+		connection = []string{"the connection flags"}
+	}
+	if names := slices.Concat(connection, others); len(names) > 0 {
+		fmt.Fprintf(b, "\n[Common flags](#common-flags): %s.\n", strings.Join(names, ", "))
+	}
+}
+
+func documentCommand(b *bytes.Buffer, cmd *cobra.Command, common *pflag.FlagSet) {
 	if !cmd.HasSubCommands() {
 		fmt.Fprintf(b, "\n## %s\n\n", cmd.CommandPath())
 		if original := cmd.Annotations[aliasAnnotation]; original != "" {
@@ -86,14 +141,12 @@ func documentCommand(b *bytes.Buffer, cmd *cobra.Command) {
 		if cmd.Example != "" {
 			fmt.Fprintf(b, "\n```\n%s\n```\n", cmd.Example)
 		}
-		if cmd.Flags().HasAvailableFlags() {
-			fmt.Fprintf(b, "\n```\n%s```\n", cmd.Flags().FlagUsagesWrapped(120))
-		}
+		documentFlags(b, cmd, common)
 		return
 	}
 	for _, child := range cmd.Commands() {
 		if child.IsAvailableCommand() && child.Name() != "help" && child.Name() != "completion" {
-			documentCommand(b, child)
+			documentCommand(b, child, common)
 		}
 	}
 }
