@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/travisjeffery/jocko/internal/base/timing"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -20,9 +22,11 @@ const (
 	// shareFetchRecords is how many records one fetch asks for, as with the Java consumer's max.poll.records. The broker adds the
 	// rest of the last batch, unless there is a count.
 	shareFetchRecords = 500
-	// shareSettleInterval is how often a slow sink's records are accepted, and the locks of the remaining ones renewed. By default, a
-	// lock lasts at least 15 seconds.
-	shareSettleInterval = 2 * time.Second
+	// shareRenewInterval is how often the locks of the records that wait for the sink are renewed. By default, a lock lasts at least
+	// 15 seconds.
+	shareRenewInterval = 4 * time.Second
+	// shareStepBytes is how much of a fetch is written before it is flushed and accepted. An interrupt waits for one such step.
+	shareStepBytes = 16 << 10
 )
 
 // ShareOptions configures ConsumeShared.
@@ -78,8 +82,12 @@ func ConsumeShared(ctx context.Context, connect Connect, o ShareOptions, sink Si
 		return timestamps.convert(topics[from.Topic], from, to)
 	}
 	for err == nil && ctx.Err() == nil {
-		err = deliverAcquired(ctx, wire.PollFetches(ctx), convert, sink)
-		wire.MarkAcks(kgo.AckRelease) // those that were not accepted
+		fetches := wire.PollFetches(ctx)
+		acquired := fetches.Records()
+		stopRenewing := renewLocks(wire, acquired)
+		err = cmp.Or(deliverAcquired(ctx, acquired, convert, sink), findPermanentError(fetches))
+		stopRenewing()
+		wire.MarkAcks(kgo.AckRelease, acquired...) // those that were not accepted
 		flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Timeout)
 		if flushErr := wire.FlushAcks(flushCtx); flushErr != nil {
 			ackErr.Store(&flushErr)
@@ -116,43 +124,61 @@ func prepareSharing(ctx context.Context, connect Connect, o ShareOptions) (map[s
 	return indexTopics(topics), nil
 }
 
+// renewLocks keeps the records locked until they are acknowledged or stop is called, however long the sink blocks.
+func renewLocks(wire *kgo.Client, acquired []*kgo.Record) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for len(acquired) > 0 && timing.Sleep(ctx, shareRenewInterval) {
+			wire.MarkAcks(kgo.AckRenew, acquired...) // It leaves the accepted ones alone.
+		}
+	})
+	return func() {
+		cancel()
+		renewing.Wait()
+	}
+}
+
 // deliverAcquired writes records to sink until ctx is canceled, and accepts them once they are flushed.
-func deliverAcquired(ctx context.Context, fetches kgo.Fetches, convert func(*kgo.Record, *Record) error, sink Sink) (err error) {
-	for remaining := fetches.Records(); len(remaining) > 0 && err == nil; {
+func deliverAcquired(ctx context.Context, acquired []*kgo.Record, convert func(*kgo.Record, *Record) error, sink Sink) (err error) {
+	for len(acquired) > 0 && err == nil {
 		var written int
-		written, err = writeAcquired(remaining, convert, sink)
+		written, err = writeStep(acquired, convert, sink)
 		if err != nil && !errors.Is(err, ErrStop) {
 			return err
 		}
 		if err := sink.Flush(); err != nil {
 			return err
 		}
-		for _, r := range remaining[:written] {
+		for _, r := range acquired[:written] {
 			r.Ack(kgo.AckAccept)
 		}
-		remaining = remaining[written:]
+		acquired = acquired[written:]
 		err = cmp.Or(err, ctx.Err())
-		for i := 0; err == nil && i < len(remaining); i++ {
-			remaining[i].Ack(kgo.AckRenew)
-		}
-	}
-	for _, e := range fetches.Errors() {
-		if err == nil && !kerr.IsRetriable(e.Err) {
-			err = e.Err
-		}
 	}
 	return err
 }
 
-// writeAcquired writes records to sink for at most shareSettleInterval, and returns how many it has written.
-func writeAcquired(acquired []*kgo.Record, convert func(*kgo.Record, *Record) error, sink Sink) (written int, err error) {
+// writeStep writes about shareStepBytes of records to sink, and returns how many it has written.
+func writeStep(acquired []*kgo.Record, convert func(*kgo.Record, *Record) error, sink Sink) (written int, err error) {
+	const bytesPerRecord = 32 // apart from its key and its value
 	var record Record
-	began := time.Now()
-	for ; written < len(acquired) && err == nil && time.Since(began) < shareSettleInterval; written++ {
-		if err := convert(acquired[written], &record); err != nil {
+	for bytes := 0; written < len(acquired) && err == nil && bytes < shareStepBytes; written++ {
+		r := acquired[written]
+		if err := convert(r, &record); err != nil {
 			return written, err
 		}
+		bytes += bytesPerRecord + len(r.Key) + len(r.Value)
 		err = sink.Write(&record)
 	}
 	return written, err
+}
+
+func findPermanentError(fetches kgo.Fetches) error {
+	for _, e := range fetches.Errors() {
+		if !kerr.IsRetriable(e.Err) {
+			return e.Err
+		}
+	}
+	return nil
 }

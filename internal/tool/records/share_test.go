@@ -1,6 +1,7 @@
 package records
 
 import (
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,7 +21,7 @@ func (b *shareBytes) OnBrokerRead(_ kgo.BrokerMetadata, key int16, bytes int, _,
 	}
 }
 
-// The records are in one batch. The slow sink needs several times as long for them as a lock lasts.
+// The records are in one batch. The slow sink blocks in its first flush for longer than a lock lasts, and is slow afterwards.
 func TestShareConsumerReceivesEachRecordOnce(t *testing.T) {
 	const records, maxStoredBytes = 5000, 5000 * 12
 	for _, delay := range []time.Duration{0, 25 * time.Millisecond} {
@@ -52,6 +53,11 @@ func TestShareConsumerReceivesEachRecordOnce(t *testing.T) {
 				}
 				return nil
 			}}
+			block := sync.OnceFunc(func() { time.Sleep(2000 * delay) })
+			sink.onFlush = func() error {
+				block()
+				return nil
+			}
 			o := ShareOptions{Group: "g", Topics: TopicSelector{Names: []string{"t"}}, Timeout: time.Minute, OnAckError: func(err error) { t.Error(err) }}
 			err := ConsumeShared(t.Context(), newConnect(b.Addr(), kgo.Dialer(b.Dial), kgo.WithHooks(received)), o, sink)
 			if err != nil || received.Load() > maxStoredBytes {
