@@ -15,6 +15,7 @@ func (c *call) describeSubjects() (any, error) {
 	var request struct {
 		Subjects  []string `json:"subjects"`
 		WithTexts bool     `json:"withTexts"`
+		MaxBytes  int      `json:"maxBytes"` // if positive, no further subject follows once the response has about this size
 	}
 	if err := c.decodeBody(&request); err != nil {
 		return nil, err
@@ -39,6 +40,9 @@ func (c *call) describeSubjects() (any, error) {
 			return nil, err
 		}
 		for _, s := range states {
+			if request.MaxBytes > 0 && size >= request.MaxBytes {
+				return descriptions, nil
+			}
 			if size, err = s.format(request.WithTexts, size); err != nil && len(descriptions) == 0 {
 				return nil, err
 			}

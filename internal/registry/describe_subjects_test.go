@@ -23,6 +23,7 @@ func TestDescribeSubjects(t *testing.T) {
 			`"compatibilityLevel":"FULL","inherited":false}]`)
 		e.expect("POST /jocko/subjects", `{"subjects":["a"],"withTexts":true}`, `[{"versions":[{"subject":"a","version":2`, `note`)
 		e.expect("POST /jocko/subjects?deleted=true", `{"subjects":["a"]}`, `[{"versions":[{"subject":"a","version":1`)
+		e.expect("POST /jocko/subjects", `{"subjects":["b","a"],"maxBytes":1}`, `"inherited":false}]`)
 		e.expectError("POST /jocko/subjects", `{"subjects":[""]}`, 42208)
 	})
 }

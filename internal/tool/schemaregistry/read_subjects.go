@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"golang.org/x/sync/errgroup"
@@ -24,7 +25,7 @@ type ReadOptions struct {
 	CheckWanted func() error
 }
 
-// ReadSubjects returns the state of each subject. A cluster's own registry needs one request for thousands of subjects. Confluent's
+// ReadSubjects returns the state of each subject. A cluster's own registry needs a few requests for thousands of subjects. Confluent's
 // API has no such request, so any other registry needs several for each. A subject without versions has an error.
 func (c *Client) ReadSubjects(ctx context.Context, subjects []string, o ReadOptions) map[string]*SubjectState {
 	states := c.ReadSubjectsTogether(ctx, subjects, o.WithTexts)
@@ -51,6 +52,7 @@ func (c *Client) ReadSubjects(ctx context.Context, subjects []string, o ReadOpti
 func (c *Client) ReadSubjectsTogether(ctx context.Context, subjects []string, withTexts bool) map[string]*SubjectState {
 	const subjectsPerRequest = 3000 // even the longest names then fit in a request
 	states := make(map[string]*SubjectState, len(subjects))
+	maxBytes := 256 << 10 // It grows unless the link is too slow to deliver a larger response within the timeout.
 	for c.IsBuiltIn() && len(subjects) > 0 {
 		requested := subjects[:min(len(subjects), subjectsPerRequest)]
 		var described []struct {
@@ -58,7 +60,12 @@ func (c *Client) ReadSubjectsTogether(ctx context.Context, subjects []string, wi
 			Level       string             `json:"compatibilityLevel"`
 			IsInherited bool               `json:"inherited"`
 		}
-		err := c.api.Do(ctx, http.MethodPost, "/jocko/subjects", map[string]any{"subjects": requested, "withTexts": withTexts}, &described)
+		began := time.Now()
+		request := map[string]any{"subjects": requested, "withTexts": withTexts, "maxBytes": maxBytes}
+		err := c.api.Do(ctx, http.MethodPost, "/jocko/subjects", request, &described)
+		if time.Since(began) < c.cluster.Timeout()/16 {
+			maxBytes = min(8*maxBytes, maxResponseBytes)
+		}
 		if err != nil && !errors.As(err, new(*sr.ResponseError)) && !errors.As(err, new(*http.MaxBytesError)) {
 			for _, subject := range subjects { // Single requests would fail too, each after a timeout.
 				states[subject] = &SubjectState{Err: describeError(err)}
