@@ -48,7 +48,8 @@ func newGroupDelete() *cobra.Command {
 				if consent.dryRun {
 					return client.PlanGroupDeletions(ctx, adm, names, ifExists)
 				}
-				return client.DeleteGroups(ctx, adm, names, ifExists)
+				changes, failed = client.DeleteGroups(ctx, adm, names, ifExists)
+				return changes, failed, nil
 			}
 			return queryItems(cmd, &conn, format, remove, printGroupChanges)
 		},

@@ -111,8 +111,13 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 			}
 		}
 		found, missing, err := client.LookupGroups(ctx, adm, names)
-		if err != nil {
+		if err != nil && len(found)+len(missing) == 0 {
 			return err
+		}
+		for _, name := range names { // An unavailable coordinator affects only its own groups.
+			if err != nil && missing[name] == nil && !slices.ContainsFunc(found, func(g client.Group) bool { return g.Group == name }) {
+				missing[name] = fmt.Errorf("group %s: its coordinator is unavailable: see `jocko cluster health`", name)
+			}
 		}
 		var resetters []*client.Resetter
 		for _, name := range names {

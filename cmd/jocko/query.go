@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
-// query connects, runs call under a single deadline, and prints its result as JSON or with printText. It repeats that
+// query connects, runs call like connection.admin, and prints its result as JSON or with printText. It repeats that
 // for --watch, if the command has called addWatchFlags.
 func query[T any](cmd *cobra.Command, conn *connection, format outputFormat,
 	call func(context.Context, client.Client) (T, error), printText func(io.Writer, T) error,

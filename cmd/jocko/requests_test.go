@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/testing/virtualnet"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -192,7 +195,7 @@ func TestTimeoutBoundsEachRequest(t *testing.T) {
 		b.must(err)
 		virtualnet.Throttle(conn, 1_000_000, 300*time.Millisecond)
 		b.must(conn.Close())
-		const timeout = 2 * time.Second
+		const timeout = 1500 * time.Millisecond
 		for _, line := range []string{resetOfManyTopics, "records trim $TOPICS --before 7d", "consume $TOPICS --exit", "explain topic $TOPIC"} {
 			began := time.Now()
 			b.mustRun(line + " --timeout " + timeout.String())
@@ -201,4 +204,72 @@ func TestTimeoutBoundsEachRequest(t *testing.T) {
 			}
 		}
 	})
+}
+
+// interceptedConn lets a test decide what becomes of the response to each request.
+type interceptedConn struct {
+	net.Conn
+	onRequest func(key kmsg.Key) (fate responseFate)
+	fate      atomic.Int32
+}
+
+type responseFate = int32
+
+const (
+	responseArrives responseFate = iota
+	responseHangs
+	responseIsLost // the connection breaks instead
+)
+
+func (c *interceptedConn) Write(p []byte) (int, error) {
+	c.fate.Store(c.onRequest(kmsg.Key(binary.BigEndian.Uint16(p[4:]))))
+	return c.Conn.Write(p)
+}
+
+func (c *interceptedConn) Read(p []byte) (int, error) {
+	for {
+		n, err := c.Conn.Read(p)
+		switch fate := c.fate.Load(); {
+		case err != nil || fate == responseArrives:
+			return n, err
+		case fate == responseIsLost:
+			return 0, io.EOF
+		}
+	}
+}
+
+func TestChangesWithoutAResponse(t *testing.T) {
+	for _, tt := range []struct {
+		line string
+		key  kmsg.Key
+		fate responseFate // of the first response with that key
+		code int
+		want string
+	}{
+		{"group delete g0", kmsg.DeleteGroups, responseIsLost, 0, "g0 deleted"},
+		{"group delete g0", kmsg.DeleteGroups, responseHangs, 1, "group g0: the change may have been made"},
+		{"records trim t-0:0 --before 1", kmsg.DeleteRecords, responseHangs, 1, "the change may have been made"},
+		{"group reset-offsets g0 --all-topics --to-latest --execute", kmsg.OffsetCommit, responseHangs, 1, " unknown\n"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startCrowdedBroker(t, 1)
+			var wasIntercepted atomic.Bool
+			dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := b.Dial(ctx, network, address)
+				if err != nil {
+					return nil, err
+				}
+				return &interceptedConn{Conn: conn, onRequest: func(key kmsg.Key) responseFate {
+					if key == tt.key && !wasIntercepted.Swap(true) {
+						return tt.fate
+					}
+					return responseArrives
+				}}, nil
+			}
+			var out strings.Builder
+			if code := runWithDialer(t.Context(), dial, strings.Fields(tt.line), &out, &out); code != tt.code || !strings.Contains(out.String(), tt.want) {
+				t.Errorf("%s: exit code %d, want %d and %q:\n%s", tt.line, code, tt.code, tt.want, &out)
+			}
+		})
+	}
 }

@@ -140,7 +140,7 @@ func (o *Options) TimeoutMillis() int32 { return int32(min(o.Timeout.Millisecond
 
 // awaitBroker pings the cluster until a broker responds or the timeout expires.
 func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
-	attemptCtx, cancel := context.WithTimeout(ctx, o.Timeout)
+	attemptCtx, cancel := Wrap(wire).WithRequestTimeout(ctx, o.Timeout)
 	defer cancel()
 	defer o.WatchNoResponse()()
 	if len(o.Seeds) > 1 {

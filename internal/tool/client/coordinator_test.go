@@ -76,8 +76,8 @@ func TestUnavailableCoordinatorIsRetried(t *testing.T) {
 	for name, call := range map[string]func() error{
 		"LookupGroups": func() error { _, _, err := LookupGroups(ctx, adm, []string{"a"}); return err },
 		"DeleteGroups": func() error {
-			_, failed, err := DeleteGroups(ctx, adm, []string{"b"}, true)
-			return errors.Join(failed, err)
+			_, failed := DeleteGroups(ctx, adm, []string{"b"}, true)
+			return failed
 		},
 		"DescribeTransactions": func() error { _, _, err := DescribeTransactions(ctx, adm, []string{"c"}); return err },
 		"ResolveProtocol":      func() error { return (&GroupOptions{ID: "d", Protocol: GroupAuto}).ResolveProtocol(ctx, adm.Wire) },

@@ -8,33 +8,44 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // GroupChange is the outcome of deleting one group, as printed with --format json.
 type GroupChange struct {
 	Group  string `json:"group"`
-	Result string `json:"result"` // deleted, planned, missing, failed
+	Result string `json:"result"` // deleted, planned, missing, failed, unknown
 	Error  string `json:"error,omitempty"`
 }
 
 // DeleteGroups deletes groups and returns the outcome for each. failed joins the per-group errors.
-func DeleteGroups(ctx context.Context, adm Client, names []string,
-	ifExists bool,
-) (changes []GroupChange, failed, err error) {
+func DeleteGroups(ctx context.Context, adm Client, names []string, ifExists bool) (changes []GroupChange, failed error) {
+	// If a response is lost, kgo repeats the request, which then no longer finds the groups that it has deleted.
+	existing, _, _ := LookupGroups(ctx, adm, names)
+	hasExisted := make(map[string]bool, len(existing))
+	for i := range existing {
+		hasExisted[existing[i].Group] = true
+	}
 	adm.awaitCoordinators(ctx, adm.FindGroupCoordinators, names)
-	responses, err := adm.DeleteGroups(ctx, names...)
+	responses, requestErr := adm.DeleteGroups(ctx, names...)
 	changes = []GroupChange{}
-	var errs []error
 	for _, name := range names {
 		r, responded := responses[name]
-		if !responded {
-			continue
+		err := WithMessage(r.Err, r.ErrMessage)
+		switch {
+		case !responded:
+			err = findShardError(requestErr, func(request kmsg.Request) bool {
+				req, ok := request.(*kmsg.DeleteGroupsRequest)
+				return ok && slices.Contains(req.Groups, name)
+			})
+		case hasExisted[name] && errors.Is(err, kerr.GroupIDNotFound):
+			err = nil
 		}
-		change, err := newGroupChange(name, "deleted", WithMessage(r.Err, r.ErrMessage), ifExists)
+		change, err := newGroupChange(name, "deleted", err, ifExists)
 		changes = append(changes, change)
-		errs = append(errs, err)
+		failed = errors.Join(failed, err)
 	}
-	return changes, errors.Join(errs...), err
+	return changes, failed
 }
 
 // newGroupChange converts the error of a group's deletion. success is the result if that is nil.
@@ -45,7 +56,11 @@ func newGroupChange(group, success string, err error, ifExists bool) (GroupChang
 	case errors.Is(err, kerr.GroupIDNotFound) && ifExists:
 		return GroupChange{Group: group, Result: "missing"}, nil
 	}
-	return GroupChange{Group: group, Result: "failed", Error: ErrorText(err)}, fmt.Errorf("group %s: %w", group, err)
+	result := "failed"
+	if success != ResultPlanned {
+		result, err = describeFailure(err)
+	}
+	return GroupChange{Group: group, Result: result, Error: ErrorText(err)}, fmt.Errorf("group %s: %w", group, err)
 }
 
 // OffsetDeletion is one element of `group delete-offsets --format json`.

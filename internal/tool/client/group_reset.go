@@ -17,7 +17,7 @@ type OffsetReset struct {
 	Current   *int64 `json:"current"` // null if none is committed
 	Offset    int64  `json:"offset"`  // new offset
 	Note      string `json:"note,omitempty"`
-	Result    string `json:"result"` // planned, reset, failed
+	Result    string `json:"result"` // planned, reset, failed, unknown
 	Error     string `json:"error,omitempty"`
 }
 
@@ -125,6 +125,10 @@ func (r *Resetter) commit(ctx context.Context, plan []OffsetReset, share bool) (
 		done, err = r.Adm.CommitOffsets(ctx, r.Group, offsets)
 	}
 	if err != nil {
+		result, err := describeFailure(err)
+		for i := range plan {
+			plan[i].Result, plan[i].Error = result, ErrorText(err)
+		}
 		return fmt.Errorf("group %s: %w", r.Group, err)
 	}
 	var errs []error

@@ -26,7 +26,7 @@ func (c Client) withStepDeadline(ctx context.Context) (context.Context, context.
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/4*3)
 	}
-	return context.WithTimeout(ctx, timeout)
+	return c.WithRequestTimeout(ctx, timeout)
 }
 
 // isTransient reports whether a broker has responded with an error code that a retry may clear.

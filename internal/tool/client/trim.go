@@ -25,7 +25,7 @@ type Trim struct {
 	// Before is the offset below which records are deleted. Only ParseTrims returns -1, for the high watermark.
 	Before int64  `json:"before"`
 	Start  int64  `json:"start"`  // log start offset; updated after a successful trim
-	Result string `json:"result"` // planned, trimmed, failed
+	Result string `json:"result"` // planned, trimmed, failed, unknown
 	Error  string `json:"error,omitempty"`
 }
 
@@ -129,6 +129,7 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 	}
 	responses, err := adm.DeleteRecords(ctx, offsets)
 	if err != nil && len(responses) == 0 {
+		_, err = describeFailure(FlattenShardErrors(err))
 		return nil, err
 	}
 	listMirrored := sync.OnceValues(func() (MirroredTopics, error) { return ListMirroredTopics(ctx, adm) })
@@ -137,7 +138,7 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 		line := &plan[i]
 		r, ok := responses.Lookup(line.Topic, line.Partition)
 		if !ok {
-			r.Err = findTrimError(err, line)
+			r.Err = findShardError(err, line.isIn)
 		}
 		line.Result = "trimmed"
 		if r.Err == nil {
@@ -163,29 +164,20 @@ func explainTrimPolicy(topic string, listMirrored func() (MirroredTopics, error)
 	return cmp.Or(mirrored.CheckWritable(topic), WithMessage(kerr.PolicyViolation, noDeletePolicy))
 }
 
-// findTrimError returns why a partition has no response. kgo sends no request for a partition whose leader it cannot
-// find, as for a topic that ACLs hide, and returns the reason among the errors of the shards.
-func findTrimError(err error, t *Trim) error {
-	sharded, ok := errors.AsType[*kadm.ShardErrors](err)
-	if !ok {
-		return cmp.Or(err, errOmitted)
-	}
-	hasPartition := func(topic kmsg.DeleteRecordsRequestTopic) bool {
+// isIn reports whether a DeleteRecords request has the trim's partition.
+func (t *Trim) isIn(request kmsg.Request) bool {
+	req, ok := request.(*kmsg.DeleteRecordsRequest)
+	return ok && slices.ContainsFunc(req.Topics, func(topic kmsg.DeleteRecordsRequestTopic) bool {
 		return topic.Topic == t.Topic && slices.ContainsFunc(topic.Partitions, func(p kmsg.DeleteRecordsRequestTopicPartition) bool {
 			return p.Partition == t.Partition
 		})
-	}
-	for _, shard := range sharded.Errs {
-		if req, ok := shard.Req.(*kmsg.DeleteRecordsRequest); ok && slices.ContainsFunc(req.Topics, hasPartition) {
-			return shard.Err
-		}
-	}
-	return errOmitted
+	})
 }
 
 // fail records the partition's error in t, and returns it with the partition's name.
 func (t *Trim) fail(err error) error {
-	t.Result, t.Error = "failed", ErrorText(err)
+	t.Result, err = describeFailure(err)
+	t.Error = ErrorText(err)
 	return fmt.Errorf("%s: %w", PartitionName(t.Topic, t.Partition), err)
 }
 

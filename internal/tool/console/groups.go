@@ -166,6 +166,6 @@ type groupName struct {
 }
 
 func deleteGroup(ctx context.Context, c *call, in groupName) (*changeResult, error) {
-	_, failed, err := client.DeleteGroups(ctx, c.adm, []string{in.Group}, false)
-	return &changeResult{}, errors.Join(err, failed)
+	_, failed := client.DeleteGroups(ctx, c.adm, []string{in.Group}, false)
+	return &changeResult{}, failed
 }

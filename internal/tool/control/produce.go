@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -59,15 +60,8 @@ func (a *API) produce(ctx context.Context, in []NewRecord) (_ []Record, failed i
 	err = a.withClient(ctx, &a.producer, func(adm client.Client) bool {
 		// An idempotent producer keeps retrying a request that it has sent, even after its context has ended.
 		stop := context.AfterFunc(ctx, adm.Close)
-		errs := make(map[*kgo.Record]error)
-		for _, result := range adm.Wire.ProduceSync(ctx, records...) {
-			errs[result.Record] = result.Err
-		}
-		for i, r := range records {
-			if errs[r] != nil {
-				failed, rejection = i, a.explainProduceFailure(ctx, r, errs[r])
-				break
-			}
+		if r, err := send(ctx, adm.Wire, records); err != nil {
+			failed, rejection = slices.Index(records, r), a.explainProduceFailure(ctx, r, err)
 		}
 		return stop() && rejection == nil
 	})
@@ -76,6 +70,33 @@ func (a *API) produce(ctx context.Context, in []NewRecord) (_ []Record, failed i
 	}
 	stored, err := a.decodeRecords(ctx, records)
 	return stored, -1, err
+}
+
+// send returns the first record that fails, with its error. A broker rejects a whole batch for its size or for one bad record, and
+// the client then fails the later records of that partition too. So send repeats those in halves, until they fit or one is left.
+func send(ctx context.Context, wire *kgo.Client, records []*kgo.Record) (*kgo.Record, error) {
+	errs := make(map[*kgo.Record]error)
+	for _, result := range wire.ProduceSync(ctx, records...) {
+		errs[result.Record] = result.Err
+	}
+	failed := slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool { return errs[r] == nil })
+	for _, r := range failed {
+		if len(failed) == 1 || !isBatchRejection(errs[r]) {
+			return r, errs[r]
+		}
+	}
+	for half := range slices.Chunk(failed, max((len(failed)+1)/2, 1)) {
+		if r, err := send(ctx, wire, half); err != nil {
+			return r, err
+		}
+	}
+	return nil, nil
+}
+
+// isBatchRejection reports whether a broker has stored nothing of a batch, and might accept a part of it.
+func isBatchRejection(err error) bool {
+	return slices.ContainsFunc([]error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp},
+		func(rejection error) bool { return errors.Is(err, rejection) })
 }
 
 // prepareRecord checks a record, and encodes its key and its value.

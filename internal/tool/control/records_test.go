@@ -68,7 +68,11 @@ func TestProduceAll(t *testing.T) {
 			/records {"topic": "t"} => {"records":[]}
 			/produce-all {"records": [{"topic": "t", "partition": 1}, {"topic": "u"}, {"topic": "t", "value": {"id": 2}}]} => {"records":[{"topic":"t","partition":1
 			/records {"topic": "t"} => "value":"{"id":2}"
-			/records {"topic": "u"} => "offset":0`)
+			/records {"topic": "u"} => "offset":0
+			/apply topics: [{name: small, configs: {max.message.bytes: 200, cleanup.policy: compact}}]
+			/produce-all {"records": [` + strings.Repeat(`{"topic": "small", "key": "a"}, `, 99) + `{"topic": "small", "key": "z"}]} => "offset":99,
+			/records {"topic": "small"} => "key":"z","key_base64":"eg==","value":null,"value_base64":null,"headers":[]}]}
+			/produce-all {"records": [{"topic": "small", "key": "a"}, {"topic": "small"}, {"topic": "small", "key": "a"}]} => !record 1: producing`)
 	})
 }
 
@@ -89,9 +93,16 @@ func TestProduceFollowsChanges(t *testing.T) {
 			/produce {"topic": "t", "partition": 1} => "partition":1,"offset":0
 			/move-leader {"topic": "t", "partition": 1}
 			/produce {"topic": "t", "partition": 1} => "partition":1,"offset":1`)
+	})
+}
 
-		// Each new client would be another producer.
-		f.run(strings.Repeat(`/produce {"topic": "u"}`+"\n", 3))
+func TestProduceKeepsItsClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1)
+		for range 3 { // The new topic and the first producer ID change the metadata, which replaces the client.
+			f.run(`/produce {"topic": "u"}`)
+			synctest.Wait()
+		}
 		adm := kadm.NewClient(f.connect("admin"))
 		countProducers := func() int {
 			described, err := adm.DescribeProducers(t.Context(), kadm.TopicsSet{"u": {0: {}}})

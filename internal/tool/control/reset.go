@@ -217,8 +217,8 @@ func (r *reset) deleteGroups(ctx context.Context, adm client.Client) error {
 		return nil
 	}
 	const ifExists = true
-	_, rejected, err := client.DeleteGroups(ctx, adm, unused, ifExists)
-	return cmp.Or(err, rejected)
+	_, rejected := client.DeleteGroups(ctx, adm, unused, ifExists)
+	return rejected
 }
 
 // removeAbsentMembers removes the members that are not connected, and reports whether any member may still be running. A missing
