@@ -55,7 +55,7 @@ func lookUpTimes(ctx context.Context, e *env) (values, error) {
 			return nil, err
 		}
 	}
-	syscall.Sync() // otherwise the measurement includes the writeback of these records
+	syscall.Sync()                  // otherwise the measurement includes the writeback of these records
 	for i := range int64(batches) { // The system may have evicted the first batches by now.
 		if _, err := lookUpTime(conn, e.topic, first+i); err != nil {
 			return nil, err
