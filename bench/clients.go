@@ -121,15 +121,19 @@ func measureClientTracking(ctx context.Context, c *scaleCluster) error {
 }
 
 func saveProfile(ctx context.Context, url, path string) error {
+	profile, err := download(ctx, url)
+	return errors.Join(err, os.WriteFile(path, profile, 0o600))
+}
+
+func download(ctx context.Context, url string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
-	profile, err := io.ReadAll(response.Body)
-	return errors.Join(err, os.WriteFile(path, profile, 0o600))
+	return io.ReadAll(response.Body)
 }

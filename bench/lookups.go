@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"regexp"
 	"strconv"
 	"syscall"
@@ -195,16 +194,11 @@ func scrapeSum(ctx context.Context, b *brokers.Broker, metric string) (sum float
 	if err != nil {
 		return 0, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"metrics", nil)
+	metrics, err := download(ctx, url+"metrics")
 	if err != nil {
 		return 0, err
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	for _, series := range regexp.MustCompile(`(?m)^`+metric+`(\{.*\})? (\S+)$`).FindAllStringSubmatch(brokers.Text(resp.Body), -1) {
+	for _, series := range regexp.MustCompile(`(?m)^`+metric+`(\{.*\})? (\S+)$`).FindAllStringSubmatch(string(metrics), -1) {
 		value, err := strconv.ParseFloat(series[2], 64)
 		if err != nil {
 			return 0, err

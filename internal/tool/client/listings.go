@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/travisjeffery/jocko/internal/cluster/balance"
 	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -167,11 +168,12 @@ func ListBrokerUsage(ctx context.Context, adm Client) ([]BrokerListing, error) {
 		}
 	})
 	releases := start(func() (map[int32]string, error) { return describeReleases(ctx, adm, cluster.Brokers), nil })
-	operations := describeOperations(ctx, adm, cluster)
+	// Each of these may wait for a broker that hangs.
+	balancer := start(func() (*balance.Status, error) { return describeOperations(ctx, adm, cluster), nil })
 	var incomplete Incomplete
 	sizes := DescribeSizes(ctx, adm, nil, &incomplete)
 
-	releaseOf := (<-releases).value
+	releaseOf, operations := (<-releases).value, (<-balancer).value
 	brokers := []BrokerListing{}
 	for _, b := range cluster.Brokers {
 		l := BrokerListing{Broker: b, State: BrokerUp, Controller: b.ID == cluster.Controller, Leaders: leaders[b.ID], Replicas: replicas[b.ID]}
