@@ -9,6 +9,7 @@ require (
 	github.com/DeRuina/timberjack v1.4.10
 	github.com/benbjohnson/immutable v0.4.3
 	github.com/bufbuild/protocompile v0.14.1
+	github.com/coreos/go-systemd/v22 v22.8.0
 	github.com/dlclark/regexp2/v2 v2.13.3
 	github.com/fxamacker/cbor/v2 v2.10.0
 	github.com/go-jose/go-jose/v4 v4.1.8

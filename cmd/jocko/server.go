@@ -49,7 +49,8 @@ Nodes with the same --join and --bootstrap-expect discover each other and form o
 on the same host each need their own --port and --data.
 
 When the broker is ready, it prints its advertised addresses and a summary of its data. It logs to
-standard error; with --log-format json it prints nothing else.
+standard error; with --log-format json it prints nothing else. It also notifies systemd, if the
+service has Type=notify.
 
 --check prints the errors and warnings of a start, and exits with 0 if there is no error. It reads the
 configuration, the files that it names, and the data directories, and may run beside the broker. It
@@ -205,10 +206,11 @@ func (s *serverRun) runNode(ctx context.Context, env node.Env) error {
 		return err
 	}
 	defer s.console.Close()
-	ended, watched := make(chan struct{}), make(chan time.Time)
-	go func() { watched <- s.watch(ctx, n, ended) }()
+	running, end := context.WithCancel(ctx)
+	watched := make(chan time.Time)
+	go func() { watched <- s.watch(ctx, running, n) }()
 	err = n.Run(ctx)
-	close(ended)
+	end()
 	stopping := <-watched
 	if err == nil {
 		s.reportStopped(time.Since(stopping))
@@ -250,23 +252,21 @@ func checkServerConfig(static config.Map) error {
 	return nil
 }
 
-// watch reports when the broker becomes ready and when it starts to shut down. After the broker exits, it returns
-// the time at which shutdown started.
-func (s *serverRun) watch(ctx context.Context, n *node.Node, ended <-chan struct{}) time.Time {
-	select {
-	case <-n.Ready():
+// watch reports when the broker becomes ready and when it starts to shut down, and returns the time of the latter. The context
+// running ends with ctx, or when the broker has exited by itself.
+func (s *serverRun) watch(ctx, running context.Context, n *node.Node) time.Time {
+	systemd := newSystemdReporter(s.logger)
+	systemd.followStartup(running, n)
+	if running.Err() == nil {
 		s.reportReady(n)
-	case <-ctx.Done():
-	case <-ended:
+		systemd.reportServing()
 	}
-	select {
-	case <-ctx.Done():
+	<-running.Done()
+	if ctx.Err() != nil {
 		s.reportStopping(context.Cause(ctx))
-	case <-ended:
+		systemd.reportStopping()
 	}
-	started := time.Now()
-	<-ended
-	return started
+	return time.Now()
 }
 
 func (s *serverRun) logNotice(n config.Notice) {

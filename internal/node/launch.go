@@ -42,7 +42,7 @@ func (r *Running) AwaitReady(ctx context.Context) error {
 		}
 		return fmt.Errorf("%w: %w", ErrNotStarted, r.err)
 	case <-ctx.Done():
-		return fmt.Errorf("broker is not ready (%s): %w", *r.notReadyReason.Load(), context.Cause(ctx))
+		return fmt.Errorf("broker is not ready (%s): %w", r.StartupStep(), context.Cause(ctx))
 	}
 }
 

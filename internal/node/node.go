@@ -155,6 +155,15 @@ func New(static config.Map, env Env) (*Node, error) {
 // Ready is closed when the broker serves clients. /readyz may fail for longer, while replicas catch up.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
+// StartupStep says what the node is doing until Ready is closed. It may be called at any time.
+func (n *Node) StartupStep() string { return *n.notReadyReason.Load() }
+
+// LacksController reports whether the node looks for a controller and knows none, so that it cannot start until other nodes do.
+// It may be called at any time.
+func (n *Node) LacksController() bool {
+	return n.peers != nil && n.peers.hasBegunJoining.Load() && n.raft.LeaderID() == metadata.NoLeader
+}
+
 // Addr returns the host:port of the first listener. It is valid once Ready is closed, except on a dedicated controller.
 func (n *Node) Addr() string { return n.server.Addr(n.endpoints.Listen[0].Name).String() }
 

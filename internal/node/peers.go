@@ -47,6 +47,8 @@ type peers struct {
 	probeRequests timing.Signal // signaled when the metadata log's leader may be dead
 	stopTransport func() error  // nil before runTransport
 	session       atomic.Pointer[controller.Session]
+
+	hasBegunJoining atomic.Bool // set once the node has opened its logs and its metadata log
 }
 
 // credentials returns the credentials for mutual authentication with other nodes.
@@ -168,6 +170,7 @@ func (p *peers) connectRaft(o *raft.Options) {
 // log. The other components must exist and serve RPCs from here on, because this node may become the active
 // controller before it has an ID.
 func (p *peers) join(ctx context.Context, comps *components) error {
+	p.hasBegunJoining.Store(true)
 	if err := p.startMembership(comps); err != nil {
 		return err
 	}
