@@ -5,7 +5,7 @@ export GOTOOLCHAIN := local
 
 version := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/node/build.go)
 
-.PHONY: help build test integration race fuzz lint gen console rewrite docs site interop bench benchmarks campaign dist kits upgrade-fixture check ci full
+.PHONY: help build test integration race fuzz lint gen console rewrite docs site interop bench benchmarks campaign package dist kits upgrade-fixture check ci full
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -59,8 +59,11 @@ benchmarks: ## measure and regenerate docs/benchmarks.md (one to two hours); BEN
 campaign: ## run the long-running test NAME=...; without NAME, list them
 	@bash .ci/campaign $(NAME)
 
+package: ## build the archive for this platform in dist/, and on Linux the deb and the rpm (needs only Go)
+	deploy/packaging/package $(version)
+
 # See docs/internals/releasing.md.
-dist: ## build archives, packages, SBOMs and checksums in dist/; SNAPSHOT=1 allows an untagged commit
+dist: ## build a release for all platforms in dist/, with SBOMs and checksums; SNAPSHOT=1 allows an untagged commit
 	SOURCE_VERSION=$(version) goreleaser release --clean $(if $(SNAPSHOT),--snapshot)
 
 kits: ## build the test kits in dist/kits; kits/build describes LANGUAGES, TARGETS and ARCHIVES

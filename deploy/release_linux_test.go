@@ -44,6 +44,7 @@ func TestRelease(t *testing.T) {
 	}
 
 	t.Run("archive", func(t *testing.T) { checkArchive(t, clone, dist) })
+	t.Run("make package", func(t *testing.T) { checkLocalPackage(t, clone, dist) })
 	t.Run("chart", func(t *testing.T) {
 		dir := t.TempDir()
 		run(t, clone+"/deploy/packaging/package-chart", "example.com/team/jocko", testVersion, dir)
@@ -205,6 +206,27 @@ func checkArchive(t *testing.T, clone, dist string) {
 	} {
 		if !strings.Contains(notices, text) {
 			t.Errorf("the notices omit %s", what)
+		}
+	}
+}
+
+// checkLocalPackage checks that make package builds the files of the release in dist, without the release tools.
+func checkLocalPackage(t *testing.T, clone, dist string) {
+	requirePrograms(t, "make", "dpkg")
+	other := t.TempDir()
+	run(t, "sh", "-c", `umask 077 && git clone -q "$0" "$1"`, clone, other)
+	build := inDir(other, "make", "package")
+	build.Env = append(os.Environ(), "PATH="+strings.TrimSpace(run(t, "go", "env", "GOROOT"))+"/bin:/usr/bin:/bin")
+	mustOutput(t, build)
+	onlyFile(t, other+"/dist/*.rpm")
+
+	// The release's archive has no entries for directories.
+	const selectFiles = ` | awk '/^-/ { print $1, $2, $NF }' | sort`
+	for pattern, list := range map[string]string{"*.tar.gz": "tar --numeric-owner -tvf", "*.deb": "dpkg --contents"} {
+		got := run(t, "sh", "-c", list+` "$0"`+selectFiles, onlyFile(t, other+"/dist/"+pattern))
+		want := run(t, "sh", "-c", list+` "$0"`+selectFiles, onlyFile(t, dist+"/"+pattern))
+		if got != want || !strings.Contains(got, "/jocko\n") {
+			t.Errorf("%s has the files\n%s\nwant those of the release:\n%s", pattern, got, want)
 		}
 	}
 }
