@@ -9,7 +9,7 @@ import (
 
 // Version is the semantic version of this source tree. It is a constant so that every build reports it, with or without
 // Git tags and linker flags. A release fails unless its tag matches; see docs/internals/releasing.md.
-const Version = "1.1.0-dev"
+const Version = "1.1.0"
 
 // buildInfo returns the labels of jocko_build_info.
 func buildInfo() metrics.Build {
