@@ -27,11 +27,12 @@ const (
 
 func clientListRow() *workload {
 	w := scaleClusterRow("client-list", "jocko client list with 10,000 clients on three brokers", 3, measureClientList)
+	w.config["admin.listener"] = "127.0.0.1:0"
 	w.goals = []goal{lower("table ms", 0, 0).atMost(1000), lower("JSON ms", 0, 0).atMost(1000)}
 	return w
 }
 
-// measureClientList times the whole command. Each connection has its own client ID and reads a topic, so that each is a row.
+// measureClientList times the whole command, and the console's call. Each connection has its own client ID and reads a topic, so that each is a row.
 func measureClientList(ctx context.Context, c *scaleCluster) error {
 	if err := c.createTopics(ctx, listedClientTopics, 1); err != nil {
 		return err
@@ -58,12 +59,19 @@ func measureClientList(ctx context.Context, c *scaleCluster) error {
 	for name, format := range map[string]string{"table ms": "table", "JSON ms": "json"} {
 		began := time.Now()
 		out, err := exec.CommandContext(ctx, binary, "client", "list", "--format", format, "--bootstrap", c.all[0].Addr).Output()
-		c.values[name] = float64(time.Since(began).Microseconds()) / 1000
+		c.values[name] = millisecondsSince(began)
 		if listed := bytes.Count(out, []byte("reader-")); err != nil || listed != clients {
 			return errors.Join(fmt.Errorf("%d of %d clients were listed", listed, clients), err)
 		}
 	}
-	return nil
+	url, err := findConsoleURL(c.all[0])
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	_, err = callConsole(ctx, url+"api/clients", nil)
+	c.values["console ms"] = millisecondsSince(began)
+	return err
 }
 
 // connectReader returns a connection that has fetched from a topic once.

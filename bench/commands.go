@@ -98,8 +98,28 @@ func measureExplain(c *cli, e *env) values {
 	return values{"explain CPU s": explain, "describe CPU s": describe, "explain over describe": explain / describe}
 }
 
+func driftRow() *workload {
+	return commandRow("drift-check", "jocko apply --check with 10 and with 3,000 declared topics", measureDriftCheck)
+}
+
+func measureDriftCheck(c *cli, e *env) values {
+	v := values{}
+	for _, topics := range []int{10, e.scaled(3000)} {
+		file := bytes.NewBufferString("topics:\n")
+		for i := range topics {
+			fmt.Fprintf(file, "  - {name: topic-%d, partitions: 1, configs: {retention.ms: 30d}}\n", i)
+		}
+		c.writeFile("topics.yaml", file.Bytes())
+		c.run("apply", "topics.yaml")
+		began := time.Now()
+		c.run("apply", "topics.yaml", "--check")
+		v[itoa(topics)+" topics ms"] = millisecondsSince(began)
+	}
+	return v
+}
+
 func formatsRow() *workload {
-	return commandRow("record-formats", "the command's CPU for 500,000 records as JSON, Avro and Protobuf", measureFormats,
+	return commandRow("record-formats", "the command's CPU for 500,000 records without a schema and with each type of schema", measureFormats,
 		lower("produce over consume", 0, 0).atMost(2), lower("Protobuf over Avro", 0, 0).atMost(2))
 }
 
@@ -114,6 +134,9 @@ const (
 message Order { int64 id = 1; string status = 2; repeated Item items = 3; string note = 4; Customer customer = 5; double total = 6; }
 message Item { string sku = 1; int32 quantity = 2; double price = 3; }
 message Customer { int32 id = 1; string name = 2; }`
+	orderJSONSchema = `{"type":"object","required":["id","customer"],"properties":{"id":{"type":"integer"},"status":{"type":"string"},
+"items":{"type":"array","items":{"type":"object","properties":{"sku":{"type":"string"},"quantity":{"type":"integer"},"price":{"type":"number"}}}},
+"note":{"type":"string"},"customer":{"type":"object","properties":{"id":{"type":"integer"},"name":{"type":"string"}}},"total":{"type":"number"}}}`
 )
 
 func measureFormats(c *cli, e *env) values {
@@ -122,12 +145,14 @@ func measureFormats(c *cli, e *env) values {
 	c.err = errors.Join(c.err, err)
 	c.writeFile("order.avsc", []byte(orderAvro))
 	c.writeFile("order.proto", []byte(orderProtobuf))
-	c.run("topic", "create", "JSON", "Avro", "Protobuf", "copy")
+	c.writeFile("order.json", []byte(orderJSONSchema))
+	c.run("topic", "create", "JSON", "Avro", "Protobuf", "JSON-Schema", "copy")
+	c.run("schema", "register", "JSON-Schema-value", "order.json")
 	c.run("schema", "register", "Avro-value", "order.avsc")
 	c.run("schema", "register", "Protobuf-value", "order.proto")
 	v := values{}
 	var lines []byte
-	for _, format := range []string{"Avro", "Protobuf", "JSON"} {
+	for _, format := range []string{"Avro", "Protobuf", "JSON-Schema", "JSON"} {
 		_, v["load "+format+" CPU s"], _ = c.run("produce", format, "orders.jsonl", "--quiet")
 		lines, v["consume "+format+" CPU s"] = c.consume(format, records)
 	}

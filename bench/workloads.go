@@ -357,7 +357,7 @@ var workloads = []*workload{
 	loadingRow("load-offsets-50", 50),
 	scaleBrokersRow(3), scaleBrokersRow(9), scaleBrokersRow(25), scaleReplicasRow(30_000), consoleRow(),
 	clientListRow(), clientTrackingRow(),
-	timeLookupRow(), aclDeletionRow(), offsetsScrapeRow(), explainRow(), formatsRow(), kitProduceRow(),
+	timeLookupRow(), aclDeletionRow(), offsetsScrapeRow(), explainRow(), formatsRow(), kitProduceRow(), driftRow(), consoleRecordsRow(),
 	{
 		name: "schema-transitive", title: "register the 300th version with FULL_TRANSITIVE (Jocko only)", placement: free,
 		ownBrokers: true, run: registerTransitively, goals: []goal{lower("AVRO 12 fields ms", 0, 0).atMost(10), lower("PROTOBUF 12 fields ms", 0, 0).atMost(10)},
