@@ -55,6 +55,9 @@ echo 3 | kafka-console-producer "${at[@]}" --topic orders
 prints $'^null\t3$' kafka-console-consumer --topic orders --from-beginning --max-messages 3 --property print.key=true
 prints $'^CreateTime:[0-9]+\tb\t2$' kafka-console-consumer --topic orders --partition 0 --offset 1 --max-messages 1 \
   --property print.timestamp=true --property print.key=true
+kafka-topics "${at[@]}" --create --topic lines --replica-assignment 1
+printf 'a\n\n b\\n\r\nc' | kafka-console-producer "${at[@]}" --topic lines
+[[ $(kafka-console-consumer "${at[@]}" --topic lines --from-beginning --max-messages 4 --timeout-ms 10000) == $'a\n\n b\\n\nc' ]]
 lacks '^[123]$' kafka-console-consumer --topic later --timeout-ms 3000
 kafka-topics "${at[@]}" --alter --if-exists --topic absent --partitions 2
 lacks '^[123]$' kafka-console-consumer --topic orders --timeout-ms 3000
