@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -277,7 +278,8 @@ func hintFor(err error) string {
 		return "This cluster does not support that request."
 	}
 	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "dial" {
+	isHTTPRequest := errors.As(err, new(*url.Error))
+	if errors.As(err, &op) && op.Op == "dial" && !isHTTPRequest {
 		return "That broker is down, or its advertised address is unreachable from this host: check its advertised.listeners."
 	}
 	return ""

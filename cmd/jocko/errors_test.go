@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -275,5 +276,15 @@ func TestNoResponseWarning(t *testing.T) {
 	b.Restart()
 	if stderr, err := wait(); err != nil {
 		t.Errorf("%v: %s", err, stderr)
+	}
+}
+
+func TestOnlyBrokersGetTheHintAboutListeners(t *testing.T) {
+	refused := &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+	if hint := hintFor(refused); !strings.Contains(hint, "advertised.listeners") {
+		t.Errorf("an unreachable broker gets the hint %q", hint)
+	}
+	if hint := hintFor(&url.Error{Op: "Get", URL: "https://login.example.org/keys", Err: refused}); hint != "" {
+		t.Errorf("an unreachable web server gets the hint %q", hint)
 	}
 }

@@ -64,7 +64,7 @@ func TestReplacementKeepsBothTopics(t *testing.T) {
 		replace := change{Topics: []string{"t"}, Replace: true}
 		s.expectText(s.plan(replace).Blockers, "someone has created the existing topic on purpose")
 		replace.DiscardedIds = []protocol.UUID{s.findTopicID("t")}
-		s.expectText(s.plan(replace).Notes, "has 3 partitions, and the restored one has 1")
+		s.expectText(s.plan(replace).Notes, "the number of partitions changes from 3 to 1")
 		s.expectText(s.plan(replace).Notes, "lacks these configs of the existing one: max.message.bytes=5000")
 		s.duringOutage(func() {
 			_, err := s.try(replace)

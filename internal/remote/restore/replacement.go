@@ -73,7 +73,7 @@ func (p *plan) noteDeletion(t *target, subject string) {
 // noteRevertedSettings names the settings of the local topic that its replacement lacks.
 func (p *plan) noteRevertedSettings(t *target) {
 	if count := len(t.local.Partitions); count != int(t.PartitionCount) {
-		p.notes.Add(t.Name, fmt.Sprintf("the existing topic has %d partitions, and the restored one has %d", count, t.PartitionCount))
+		p.notes.Add(t.Name, fmt.Sprintf("the number of partitions changes from %d to %d", count, t.PartitionCount))
 	}
 	var reverted []string
 	for name, value := range p.img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}) {
