@@ -161,7 +161,7 @@ func (n *Node) StartupStep() string { return *n.notReadyReason.Load() }
 // LacksController reports whether the node looks for a controller and knows none, so that it cannot start until other nodes do.
 // It may be called at any time.
 func (n *Node) LacksController() bool {
-	return n.peers != nil && n.peers.hasBegunJoining.Load() && n.raft.LeaderID() == metadata.NoLeader
+	return n.peers != nil && n.peers.hasBegunJoining.Load() && n.raft.Status().Leader == protocol.UUID{}
 }
 
 // Addr returns the host:port of the first listener. It is valid once Ready is closed, except on a dedicated controller.

@@ -52,6 +52,9 @@ func (n *Node) checkOwnership() (raft.Inspection, error) {
 		if err := n.checkOwned(d, found.Image.ClusterID()); err != nil {
 			return found, err
 		}
+		if n.peers != nil && d.ClusterID != "" { // Without a snapshot, the image lacks the ID until the node has a controller.
+			n.peers.formerClusterID = d.ClusterID
+		}
 	}
 	return found, nil
 }

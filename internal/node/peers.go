@@ -196,10 +196,22 @@ func (p *peers) join(ctx context.Context, comps *components) error {
 	p.n.store.SetSelf(joined.ID)
 	comps.add("membership", p.member.Run, nil)
 	comps.add("rejoining the cluster", p.member.KeepJoined, nil)
+	warning := time.AfterFunc(firstContactTimeout, p.warnIfUnreachable)
+	defer warning.Stop()
 	if err := p.n.store.WaitApplied(ctx, joined.Applied); err != nil {
 		return fmt.Errorf("catching up with the cluster: %w", err)
 	}
 	return nil
+}
+
+// firstContactTimeout is how soon the controller should connect to a node that it has admitted.
+const firstContactTimeout = 10 * time.Second
+
+func (p *peers) warnIfUnreachable() {
+	if p.n.LacksController() {
+		p.n.env.Logger.Warn("the controller has admitted this node, but has not connected to it", "address", p.self.Address,
+			"remedy", "check that the other nodes can reach this address: see cluster.advertised.host and the firewall")
+	}
 }
 
 // startMembership starts gossip and creates the component that joins the cluster and maintains its quorum.
