@@ -68,7 +68,12 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
   jocko server server.properties --check
   jocko server --port 9192 --data /tmp/second --join 127.0.0.1 --bootstrap-expect 3`,
 		Args: maxArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			defer func() {
+				if err != nil {
+					newSystemdReporter(slog.New(slog.DiscardHandler)).reportFailure()
+				}
+			}()
 			loaded, err := flags.load(args)
 			if err != nil {
 				return err

@@ -15,8 +15,10 @@ const (
 	// startupPollInterval is the time between two looks at a starting node.
 	startupPollInterval = 250 * time.Millisecond
 
-	statusServing      = "broker is serving"
-	statusStopping     = "broker is stopping"
+	statusServing  = "broker is serving"
+	statusStopping = "broker is stopping"
+	// Every user of the host can read the status, so it omits the error, which may quote the configuration.
+	statusFailed       = "broker has failed: journalctl shows the cause"
 	statusWithoutPeers = "broker is not serving yet: waiting for other nodes, because it finds no controller"
 )
 
@@ -76,4 +78,8 @@ func (r systemdReporter) reportServing() {
 
 func (r systemdReporter) reportStopping() {
 	r.notify("STATUS=" + statusStopping)
+}
+
+func (r systemdReporter) reportFailure() {
+	r.notify("STATUS=" + statusFailed)
 }

@@ -109,3 +109,15 @@ func TestServerNotifiesSystemd(t *testing.T) {
 		t.Errorf("the broker exited with %d", code)
 	}
 }
+
+func TestFailedStartIsNotReady(t *testing.T) {
+	t.Parallel()
+	socket, shell := listenAsSystemd(t)
+	s := newServerProcess(t, shell, "--data", t.TempDir(), "--override", "num.partitions=three")
+	if got, want := awaitNotification(t, socket), "STATUS="+statusFailed; got != want {
+		t.Errorf("systemd received %q, want %q", got, want)
+	}
+	if s.wait() == 0 {
+		t.Error("the broker exited with 0")
+	}
+}
