@@ -59,7 +59,7 @@ benchmarks: ## measure and regenerate docs/benchmarks.md (one to two hours); BEN
 campaign: ## run the long-running test NAME=...; without NAME, list them
 	@bash .ci/campaign $(NAME)
 
-package: ## build the archive for this platform in dist/, and on Linux the deb and the rpm (needs only Go)
+package: ## build the archive for this platform in dist/, and on Linux the deb and the rpm (needs only Go and Git)
 	deploy/packaging/package $(version)
 
 # See docs/internals/releasing.md.

@@ -266,7 +266,7 @@ func checkPackage(t *testing.T, format packageFormat, file string) {
 
 	shell(format.install + " " + inside)
 	shell(`cd /usr/share; for f in man/man1/jocko.1.gz bash-completion/completions/jocko zsh/*/_jocko \
-		jocko/config/large.properties doc/jocko/THIRD_PARTY_NOTICES.txt; do test -s $f || { echo no $f; exit 1; }; done`)
+		jocko/config/large.properties doc/jocko/THIRD_PARTY_NOTICES.txt doc/jocko/docs/reference/errors.md; do test -s $f || { echo no $f; exit 1; }; done`)
 	secret := readFile(t, root+"/etc/jocko/cluster.secret")
 	if got := shell("stat -c '%U:%G %a' /etc/jocko/cluster.secret"); got != "root:jocko 640\n" || len(secret) < 43 {
 		t.Errorf("the secret has %d bytes and permissions %q", len(secret), got)
