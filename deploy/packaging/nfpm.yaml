@@ -34,6 +34,6 @@ contents:
   - {src: bin/release/systemd/cluster.env, dst: /usr/share/jocko/config/cluster.env, file_info: *file}
   - {src: bin/release/monitoring/*, dst: /usr/share/jocko/monitoring/, file_info: *file}
   - {src: bin/release/*.md, dst: /usr/share/doc/jocko/, file_info: *file}
-  - {src: bin/release/docs/, dst: /usr/share/doc/jocko/docs/, file_info: *file}
+  - {src: bin/release/docs, dst: /usr/share/doc/jocko/docs, file_info: *file}
   - {src: bin/release/LICENSE, dst: /usr/share/doc/jocko/copyright, file_info: *file}
   - {src: bin/release/THIRD_PARTY_NOTICES.txt, dst: /usr/share/doc/jocko/THIRD_PARTY_NOTICES.txt, file_info: *file}
