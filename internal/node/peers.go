@@ -209,7 +209,7 @@ const firstContactTimeout = 10 * time.Second
 
 func (p *peers) warnIfUnreachable() {
 	if p.n.LacksController() {
-		p.n.env.Logger.Warn("the controller has admitted this node, but has not connected to it", "address", p.self.Address,
+		p.n.env.Logger.Warn("controller has admitted this node, but has not connected to it", "address", p.self.Address,
 			"remedy", "check that the other nodes can reach this address: see cluster.advertised.host and the firewall")
 	}
 }
