@@ -31,7 +31,7 @@ const (
 
 // distant returns a workload like cluster's, with zoneRoundTrip between the brokers.
 func distant(name, title string, run func(context.Context, *env) (values, error), goals ...goal) *workload {
-	w := cluster(name, fmt.Sprintf("%s with %v between the brokers", title, zoneRoundTrip), nil, run, goals...)
+	w := cluster(name, fmt.Sprintf("%s with %v between the brokers", title, zoneRoundTrip), run, goals...)
 	w.roundTrip = zoneRoundTrip
 	return w
 }

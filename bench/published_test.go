@@ -56,6 +56,17 @@ func TestRowsMatchPublishedWorkloads(t *testing.T) {
 	}
 }
 
+// Each further cluster would add several minutes of Kafka's warm-up to the published set.
+func TestReplicatedWorkloadsShareOneCluster(t *testing.T) {
+	jobs, err := planJobs(options{only: "replicated,replica-catchup", publish: true, runs: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, group := range groupJobs(jobs)[1:] {
+		t.Errorf("%s needs another cluster than %s", group[0].w.name, jobs[0].w.name)
+	}
+}
+
 // The README has no figures except those that are generated from the rows of the benchmarks page.
 func TestReadmeQuotesOnlyPublishedFigures(t *testing.T) {
 	before, rest, _ := strings.Cut(readFile(t, repoRoot, readmePage), beginMarker)

@@ -223,9 +223,6 @@ func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSo
 // recordAge exceeds the 10 s for which Jocko serves records without checking that they are still cached.
 const recordAge = 12 * time.Second
 
-// withMetrics is the config of the workloads that report the bytes that Jocko has verified. Kafka ignores it.
-var withMetrics = map[string]string{"admin.listener": "127.0.0.1:0"}
-
 // verifiedMB returns the bytes whose checksums Jocko's brokers have verified for reads.
 func verifiedMB(ctx context.Context, e *env) (sum float64, _ error) {
 	for i := 0; e.kind == brokers.Jocko && i < len(e.brokers); i++ {

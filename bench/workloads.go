@@ -81,30 +81,29 @@ var workloads = []*workload{
 		goals: []goal{higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)},
 	},
 	replicatedProduce,
-	cluster("replicated-lz4", "replicated-produce of JSON events with lz4, sizes uncompressed", nil,
+	cluster("replicated-lz4", "replicated-produce of JSON events with lz4, sizes uncompressed",
 		bulk{valueSize: 1024, batchBytes: 128 << 10, ackMode: idempotent, lz4: true}.run, lower("CPU s/GB", 0, 0.5)),
 	replicatedUnbatched,
-	cluster("replicated-low-rate", "1,000 records/s without linger", nil, fixedRates(1000),
+	cluster("replicated-low-rate", "1,000 records/s without linger", fixedRates(1000),
 		lower("broker CPU %", 0, 0.4), lower("p50 ms", 0, 1), lower("p99 ms", 0, 1)),
-	cluster("replicated-consume", "first pass over records older than 10 s", withMetrics, readAged, lower("CPU s/GB", 0, 1)),
-	cluster("replicated-disk-read", "first pass over records that are not cached", withMetrics, readEvicted, lower("CPU s/GB", 0, 1)),
+	cluster("replicated-consume", "first pass over records older than 10 s", readAged, lower("CPU s/GB", 0, 1)),
+	cluster("replicated-disk-read", "first pass over records that are not cached", readEvicted, lower("CPU s/GB", 0, 1)),
 	{
 		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
-		placement: free, brokers: 3, run: perfTools,
+		placement: free, brokers: 3, config: withMetrics, run: perfTools,
 	},
-	cluster("replicated-load", "acknowledgement latency at 5,000 to 80,000 records/s without linger", nil,
+	cluster("replicated-load", "acknowledgement latency at 5,000 to 80,000 records/s without linger",
 		fixedRates(offeredRates...), lower(atRate("p99 ms", 80_000), 0, 0.7)),
 	{
 		name: "replicated-sustained", title: "replicated-produce past the kernel's dirty page limit",
-		placement: free, brokers: 3, long: true, noWarmUp: true, diskLimit: true, run: replicatedProduce.run,
+		placement: free, brokers: 3, config: withMetrics, long: true, noWarmUp: true, diskLimit: true, run: replicatedProduce.run,
 		goals: []goal{higher("MB/s", 0, 1.5)},
 	},
-	cluster("replicated-fsync", "fsync-produce", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
+	cluster("replicated-fsync", "fsync-produce", unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)),
-	cluster("replicated-end-to-end", "end to end at 28 MB/s with a consumer group", nil,
+	cluster("replicated-end-to-end", "end to end at 28 MB/s with a consumer group",
 		paced{perSecond: 28_000, topics: 1, parts: partitions, valueSize: 1000}.run, lower("p99 ms", 0.8, 0.4)),
-	cluster("create-topics", "create 1,000 topics of three partitions",
-		nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
+	cluster("create-topics", "create 1,000 topics of three partitions", manyTopics(1000), lower("create s", 0.5, 0.2)),
 	replicaCatchUpRow("replica-catchup", partitions),
 	replicaCatchUpRow("replica-catchup-600", 600),
 	distant("distant-produce", "replicated-produce", replicatedProduce.run, higher("MB/s", 0, 1.1)),
@@ -371,26 +370,28 @@ var workloads = []*workload{
 
 // These workloads also warm up a new cluster.
 var (
-	replicatedProduce = cluster("replicated-produce", "idempotent produce, 1 KiB values, 128 KiB batches, 6 partitions", nil,
+	replicatedProduce = cluster("replicated-produce", "idempotent produce, 1 KiB values, 128 KiB batches, 6 partitions",
 		produceRun(1024, 128<<10, idempotent), lower("CPU s/GB", 0, 0.5))
-	replicatedUnbatched = cluster("replicated-unbatched", "32 idempotent producers with one record in flight each", nil,
+	replicatedUnbatched = cluster("replicated-unbatched", "32 idempotent producers with one record in flight each",
 		syncProducers(32), higher("records/s", 0, 3))
 )
 
+// withMetrics lets a workload read Jocko's metrics; Kafka ignores it. Replicated workloads have it even if they read none,
+// because only workloads with equal configs share a cluster and its warm-up.
+var withMetrics = map[string]string{"admin.listener": "127.0.0.1:0"}
+
 // cluster returns a workload with three brokers, replication factor 3, acks=all and min.insync.replicas=2.
-func cluster(name, title string, config map[string]string,
-	run func(context.Context, *env) (values, error), goals ...goal,
-) *workload {
+func cluster(name, title string, run func(context.Context, *env) (values, error), goals ...goal) *workload {
 	return &workload{
 		name:  name,
-		title: title + "; three brokers, three replicas, acks=all", placement: free, brokers: 3, config: config,
+		title: title + "; three brokers, three replicas, acks=all", placement: free, brokers: 3, config: withMetrics,
 		run: run, goals: goals,
 	}
 }
 
 func replicaCatchUpRow(name string, parts int) *workload {
 	run := func(ctx context.Context, e *env) (values, error) { return replicaCatchUp(ctx, e, parts) }
-	w := cluster(name, "catch-up of "+itoa(parts)+" partitions after a broker restart", nil, run,
+	w := cluster(name, "catch-up of "+itoa(parts)+" partitions after a broker restart", run,
 		higher("MB/s", 0, 1), lower("ack p99 ms", 0, 1).atMost(100))
 	w.noWarmUp = true
 	w.restartsBroker = true
