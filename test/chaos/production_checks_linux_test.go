@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/travisjeffery/jocko/internal/monitor/health"
 	"github.com/travisjeffery/jocko/internal/tool/client"
 )
 
@@ -89,8 +90,8 @@ func (s *site) retry(holds condition) error {
 func (s *site) await(holds condition) {
 	s.t.Helper()
 	if err := s.retry(holds); err != nil {
-		health, _ := s.try("cluster", "health")
-		s.t.Fatalf("%s: %v\n%s", s.name, err, health)
+		report, _ := s.try("cluster", "health")
+		s.t.Fatalf("%s: %v\n%s", s.name, err, report)
 	}
 }
 
@@ -135,9 +136,40 @@ func (s *site) removeQuarantined(topics []string) {
 	}
 }
 
+// revokedClient is the client ID with which the checks try revoked passwords and permissions. They do so after every event, so the
+// brokers rightly report that client as locked out.
+const revokedClient = "revoked-client"
+
+// passesDoctor leaves the doctor's check of the clients to isHealthy, which sees the same faults.
 func passesDoctor(s *site) error {
-	_, err := s.try("doctor")
-	return err
+	_, err := s.try("doctor", "--skip", "clients")
+	return errors.Join(err, isHealthy(s))
+}
+
+// isHealthy holds if the site has no faults other than the lockouts of revokedClient.
+func isHealthy(s *site) error {
+	out, failure := s.try("cluster", "health", "--json")
+	var report client.Health
+	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Causes) == 0 {
+		return errors.Join(failure, err)
+	}
+	for _, cause := range report.Causes {
+		isLockout := cause.Kind == health.LoginFailing || cause.Kind == health.AccessDenied
+		hasOtherClient := slices.ContainsFunc(cause.Subjects, func(subject health.Subject) bool {
+			return !strings.Contains(subject.Detail, revokedClient)
+		})
+		isNotice := cause.Status == health.Healthy
+		if !isNotice && (!isLockout || hasOtherClient) {
+			return failure
+		}
+	}
+	return nil
+}
+
+// awaitHealth is like `jocko cluster health --wait`, but accepts the lockouts of revokedClient.
+func (s *site) awaitHealth(limit time.Duration) {
+	s.t.Helper()
+	Must(s.t, retryEverySecond(limit, func(context.Context) error { return isHealthy(s) }))
 }
 
 // prints holds if the standard output of a command contains text, whatever its exit code.
@@ -154,13 +186,13 @@ func prints(command, text string) condition {
 // cannotLogIn holds if every broker and its registry reject the password.
 func cannotLogIn(user, password string) condition {
 	return onEveryBroker(func(n *member) error {
-		cl := n.site.connect(user, password, kgo.SeedBrokers(n.process.Addr))
+		cl := n.site.connect(user, password, kgo.SeedBrokers(n.process.Addr), kgo.ClientID(revokedClient))
 		defer cl.Close()
 		err := cl.Ping(n.site.t.Context())
 		if !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			return fmt.Errorf("the revoked password of %s is not rejected: %v", user, err)
 		}
-		_, err = n.site.connectRegistry(user, password, n.id).Subjects(n.site.t.Context())
+		_, err = n.site.connectRegistry(user, password, revokedClient, n.id).Subjects(n.site.t.Context())
 		response, isResponse := errors.AsType[*sr.ResponseError](err)
 		if !isResponse || response.StatusCode != http.StatusUnauthorized {
 			return fmt.Errorf("the registry does not reject the revoked password of %s: %v", user, err)
@@ -172,7 +204,7 @@ func cannotLogIn(user, password string) condition {
 // cannotRead holds if every broker denies the user DESCRIBE on the topic, which READ would imply.
 func cannotRead(user, topic string) condition {
 	return onEveryBroker(func(n *member) error {
-		cl := n.site.connect(user, n.site.password(user), kgo.SeedBrokers(n.process.Addr))
+		cl := n.site.connect(user, n.site.password(user), kgo.SeedBrokers(n.process.Addr), kgo.ClientID(revokedClient))
 		defer cl.Close()
 		_, err := kadm.NewClient(cl).Metadata(n.site.t.Context(), topic)
 		if !errors.Is(err, kerr.TopicAuthorizationFailed) {

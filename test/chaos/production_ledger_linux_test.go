@@ -287,7 +287,7 @@ type recordReader struct {
 }
 
 func newRecordReader(s *site, f *flow) *recordReader {
-	return &recordReader{f, s.connectRegistry("office", s.password("office"), s.seeds...), make(map[int]*avro.Schema)}
+	return &recordReader{f, s.connectRegistry("office", s.password("office"), "reader", s.seeds...), make(map[int]*avro.Schema)}
 }
 
 // identify returns the number of each record. It fails if the registry does, or if a record was never sent.

@@ -171,7 +171,7 @@ func disturbFetchers(d *deployment) {
 		}
 		time.Sleep(10 * time.Second) // until the follower has replaced the connection
 		d.traffic.awaitProgress()
-		s.jocko("cluster health --wait 30s")
+		s.awaitHealth(30 * time.Second)
 	}
 }
 
@@ -180,7 +180,7 @@ func crashNodes(d *deployment) {
 		n.crash()
 		d.traffic.awaitProgress()
 		n.start()
-		n.site.jocko("cluster health --wait 1m")
+		n.site.awaitHealth(time.Minute)
 	}
 
 	// When a whole machine crashes, nothing closes its connections.
@@ -198,7 +198,7 @@ func replaceDisks(d *deployment) {
 		n.crash()
 		n.eraseDisk()
 		n.start()
-		n.site.jocko("cluster health --wait 2m")
+		n.site.awaitHealth(2 * time.Minute)
 	}
 }
 
@@ -329,7 +329,7 @@ func failBack(d *deployment) {
 	}
 	d.linkSites(true)
 	d.primary.start()
-	d.primary.jocko("cluster health --wait 1m")
+	d.primary.awaitHealth(time.Minute)
 	d.primary.jocko("mirror create back --source-config %s --adopt --yes", d.standby.mirrorFile())
 	diverged := []string{"clicks", "jobs", "orders", "payments", "profiles"}
 	d.primary.awaitReportedTopics("back", diverged...)

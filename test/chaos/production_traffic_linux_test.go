@@ -284,9 +284,10 @@ func (s *site) connect(user, password string, opts ...kgo.Opt) *kgo.Client {
 }
 
 // connectRegistry returns a client of the registry on the given brokers.
-func (s *site) connectRegistry(user, password string, brokers ...int) *sr.Client {
+func (s *site) connectRegistry(user, password, userAgent string, brokers ...int) *sr.Client {
 	https := &http.Client{Timeout: CallTimeout, Transport: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
-	cl, err := sr.NewClient(sr.HTTPClient(https), sr.URLs(formatAddresses("https://%s:8081", brokers)...), sr.BasicAuth(user, password))
+	cl, err := sr.NewClient(sr.HTTPClient(https), sr.URLs(formatAddresses("https://%s:8081", brokers)...), sr.BasicAuth(user, password),
+		sr.UserAgent(userAgent))
 	if err != nil {
 		panic(err) // the options are invalid
 	}
@@ -308,7 +309,7 @@ func (tr *traffic) evolveSchema() {
 	}
 	text += `{"name": "text", "type": "string"}]}`
 	tr.site.await(func(s *site) error {
-		registry := s.connectRegistry("shop", s.password("shop"), s.seeds...)
+		registry := s.connectRegistry("shop", s.password("shop"), "writer", s.seeds...)
 		id, err := registry.RegisterSchema(tr.t.Context(), "orders-value", sr.Schema{Schema: text}, -1, -1)
 		if err == nil {
 			tr.schema.Store(&registeredSchema{id, avro.MustParse(text)})
