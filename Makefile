@@ -52,7 +52,7 @@ bench: ## run the short benchmark against Apache Kafka
 	cd bench && go run . -short
 
 # Unlike go run, exec lets make's signals reach the harness, which then stops its brokers and removes their data.
-benchmarks: ## measure and regenerate docs/benchmarks.md (one to two hours); BENCH passes flags
+benchmarks: ## measure and regenerate docs/benchmarks.md (about two hours); BENCH passes flags
 	cd bench && go build -o bench . && exec ./bench -publish $(BENCH)
 
 # Variables given on the command line, such as SEED=7, reach the script through the environment.
